@@ -9,6 +9,7 @@ use crate::setup::service::is_nixos;
 use crate::warning::warn;
 use drover_api::drover::Machine;
 use drover_files::Durability;
+use drover_transport::configuration::remove_private;
 use serde::{Deserialize, Serialize};
 use std::fs::Permissions;
 use std::io::{self, ErrorKind};
@@ -27,9 +28,6 @@ const OWN: [&str; 7] = [
     "agent.masters",
     "agent.network.endpoint",
 ];
-
-/// The commands that an agent runs as root. No daemon reports them, so a report that has one is forged.
-const COMMANDS: [&str; 2] = ["agent.upgrade.command", "agent.upgrade.closure_command"];
 
 /// The keys that are only inherited if they name no address of the former machine.
 const LISTENERS: [&str; 6] =
@@ -95,8 +93,9 @@ fn inherit(former: &Machine, roles: Roles) -> Result<(Table, Vec<String>), toml:
     if !saved.is_some_and(|saved| saved.is_of_master) && file.remove("master").is_some() {
         warnings.push(format!("[master] is left out, because only the agent of {name} has reported it"));
     }
-    let commands = COMMANDS.iter().filter(|key| remove(&mut file, key, |_| true).is_some());
-    warnings.extend(commands.map(|key| format!("{key} is left out: no agent reports it, so {name} may be compromised")));
+    // They are commands or their arguments. No daemon reports them, so a report that has one is forged.
+    let forged = remove_private(&mut file).into_iter();
+    warnings.extend(forged.map(|key| format!("{key} is left out: no daemon reports it, so {name} may be compromised")));
     if former.is_edge && roles.is_agent {
         file.entry("edge").or_insert_with(|| Value::Table(Table::new()));
     } else if file.remove("edge").is_some() {
@@ -208,6 +207,7 @@ mod tests {
             (Some("edge.http_port = 81".to_owned()), false, AGENT, String::new(), "no admitted edge"),
             (Some(format!("{anywhere}\n{zone}")), false, BOTH, zone.to_owned(), "only the agent"),
             (Some("agent.upgrade.command = 'x'".to_owned()), false, AGENT, "[agent.upgrade]".to_owned(), "compromised"),
+            (Some("master.acme.dns.a.arguments = []".to_owned()), false, BOTH, "[master.acme.dns.a]".to_owned(), "compromised"),
             (None, true, BOTH, "[edge]".to_owned(), "0.2.0"),
         ] {
             let is_of_master = !warning.contains("only the agent");

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+use toml::{Table, Value};
 
 use crate::client::{ClusterClient, error_chain};
 use crate::join::{JoinError, post};
@@ -14,6 +15,10 @@ pub const CONFIGURATION_PATH: &str = "/configuration/v1";
 /// Time between two attempts. They fail until the leader is upgraded, and the cluster version is raised.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
+/// The keys that never leave their machine, because commands are free text that can contain a secret. `*` is any name.
+const PRIVATE: [&[&str]; 3] =
+    [&["agent", "upgrade", "command"], &["agent", "upgrade", "closure_command"], &["master", "acme", "dns", "*", "arguments"]];
+
 /// The configuration of a machine, without secrets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -22,6 +27,11 @@ pub struct ConfigurationReport {
     pub text: String,
     /// The keys of the file that `text` lacks.
     pub omitted: Vec<String>,
+}
+
+/// Removes the keys that never leave their machine from a file, and returns those that it had.
+pub fn remove_private(file: &mut Table) -> Vec<String> {
+    PRIVATE.iter().flat_map(|path| remove(file, path)).collect()
 }
 
 /// Sends one report.
@@ -38,6 +48,21 @@ pub async fn keep_reported(leader: ClusterClient, mut configuration: watch::Rece
             tokio::time::sleep(RETRY_INTERVAL).await;
         } else if configuration.changed().await.is_err() {
             return;
+        }
+    }
+}
+
+/// Returns the keys that it has removed.
+fn remove(table: &mut Table, path: &[&str]) -> Vec<String> {
+    match path {
+        [] => Vec::new(),
+        [key] => table.remove(*key).map(|_| (*key).to_owned()).into_iter().collect(),
+        [first, rest @ ..] => {
+            let below = |(name, value): (&String, &mut Value)| {
+                let removed = value.as_table_mut().map(|table| remove(table, rest)).unwrap_or_default();
+                removed.into_iter().map(|key| format!("{name}.{key}")).collect::<Vec<_>>()
+            };
+            table.iter_mut().filter(|(name, _)| *first == "*" || name.as_str() == *first).flat_map(below).collect()
         }
     }
 }

@@ -2,15 +2,11 @@
 //! are free text that can contain one. So they never leave the machine.
 
 use drover_core::model::cluster::machine::CONFIGURATION_BYTES_MAX;
-use drover_transport::configuration::ConfigurationReport;
-use toml::{Table, Value};
-
-/// The keys that are not reported. `*` is any name.
-const PRIVATE: [&[&str]; 3] =
-    [&["agent", "upgrade", "command"], &["agent", "upgrade", "closure_command"], &["master", "acme", "dns", "*", "arguments"]];
+use drover_transport::configuration::{ConfigurationReport, remove_private};
+use toml::Table;
 
 pub(super) fn report(mut file: Table, warnings: &mut Vec<String>) -> ConfigurationReport {
-    let omitted: Vec<String> = PRIVATE.iter().flat_map(|path| remove(&mut file, path)).collect();
+    let omitted = remove_private(&mut file);
     let text = file.to_string();
     if text.len() + omitted.iter().map(|key| key.len() + 1).sum::<usize>() <= CONFIGURATION_BYTES_MAX {
         return ConfigurationReport { text, omitted };
@@ -20,21 +16,6 @@ pub(super) fn report(mut file: Table, warnings: &mut Vec<String>) -> Configurati
         "the backup of the masters lacks this configuration, because it has more than {limit} KiB without comments"
     ));
     ConfigurationReport { text: String::new(), omitted: file.keys().cloned().collect() }
-}
-
-/// Returns the keys that it has removed.
-fn remove(table: &mut Table, path: &[&str]) -> Vec<String> {
-    match path {
-        [] => Vec::new(),
-        [key] => table.remove(*key).map(|_| (*key).to_owned()).into_iter().collect(),
-        [first, rest @ ..] => {
-            let below = |(name, value): (&String, &mut Value)| {
-                let removed = value.as_table_mut().map(|table| remove(table, rest)).unwrap_or_default();
-                removed.into_iter().map(|key| format!("{name}.{key}")).collect::<Vec<_>>()
-            };
-            table.iter_mut().filter(|(name, _)| *first == "*" || name.as_str() == *first).flat_map(below).collect()
-        }
-    }
 }
 
 #[cfg(test)]
