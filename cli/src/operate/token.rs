@@ -2,7 +2,7 @@
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
-use crate::operate::machines;
+use crate::operate::machines::{self, JoinCommand, Roles};
 use crate::screen::{Listing, StatusDot, Table};
 use crate::text;
 use clap::ValueEnum;
@@ -69,13 +69,6 @@ pub(crate) enum RoleChoice {
     Agent,
     /// Is a member of the Raft cluster
     Master,
-}
-
-/// What a master is besides.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Roles {
-    pub(crate) agent: bool,
-    pub(crate) edge: bool,
 }
 
 /// `drover token …`.
@@ -163,15 +156,17 @@ async fn create(
     let until = text::instant(token.expires_at, &screen.zone);
     screen.notice(&format!("valid for {} of role {role_word} until {until}", text::count(uses.into(), "machine")));
     if let Some(former) = &former {
-        screen.notice(&format!("that machine replaces {} ({})", former.name, machines::roles(former)));
+        screen.notice(&format!("that machine replaces {} ({})", former.name, Roles::from(former)));
         machines::warn_of_paths(context, &former.name).await?;
     }
     if !screen.is_for_programs() {
         let masters = context.client.read(routes::ListMasters::at()).await.map(|list| list.masters).unwrap_or_default();
         let leader = masters.iter().min_by_key(|master| master.role != MasterRole::Leader);
-        let roles = match leader.filter(|_| role == NodeRole::Master) {
-            Some(leader) => roles_of(context, &leader.name).await,
-            None => Roles::default(),
+        let is_master = role == NodeRole::Master;
+        let roles = match (&former, leader) {
+            (Some(former), _) => Roles::from(former),
+            (None, Some(leader)) if is_master => roles_of(context, &leader.name).await,
+            (None, _) => Roles::default(),
         };
         // A script that saves the token must not get it into its log.
         let shown = context.screen.has_one_output().then_some(token.token.as_str());
@@ -180,25 +175,12 @@ async fn create(
         } else {
             "next, on the new machine, with the token in FILE:"
         });
-        let address = leader.map_or("MASTER:7071", |leader| leader.address.as_str());
-        let command = match &former {
-            Some(former) => with_token(&machines::join_command(&request, former, address), shown),
-            None => join_command(role, roles, address, shown),
-        };
+        let master = leader.map_or("MASTER:7071", |leader| leader.address.as_str());
+        let command =
+            JoinCommand { roles: Roles { is_master, ..roles }, replaces: request.replaces.as_deref(), master, token: shown };
         screen.message(&format!("  {command}\n"));
     }
     Ok(Exit::Ok)
-}
-
-/// The command with which a machine joins. Without `token`, that is in a file.
-pub(crate) fn join_command(role: NodeRole, roles: Roles, master: &str, token: Option<&str>) -> String {
-    let (agent, edge) = (if roles.agent { " --agent" } else { "" }, if roles.edge { " --edge" } else { "" });
-    let master = machines::quoted(master);
-    with_token(&format!("drover node join --role {}{agent}{edge} --master {master}", label(role)), token)
-}
-
-fn with_token(command: &str, token: Option<&str>) -> String {
-    token.map_or_else(|| format!("{command} --token-file FILE"), |token| format!("{command} --token {token}"))
 }
 
 /// The roles of a master, which a new one gets too. The token exists already, so an error only shortens the command.
@@ -206,8 +188,9 @@ async fn roles_of(context: &CommandContext, name: &str) -> Roles {
     let nodes = context.client.read(routes::ListNodes::at().with("search", name)).await;
     let edges = context.client.read(routes::ListEdges::at()).await;
     Roles {
-        agent: nodes.is_ok_and(|list| list.nodes.iter().any(|node| node.name == name)),
-        edge: edges.is_ok_and(|list| list.edges.iter().any(|edge| edge.host == name)),
+        is_master: true,
+        is_agent: nodes.is_ok_and(|list| list.nodes.iter().any(|node| node.name == name)),
+        is_edge: edges.is_ok_and(|list| list.edges.iter().any(|edge| edge.host == name)),
     }
 }
 

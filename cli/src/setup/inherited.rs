@@ -3,6 +3,7 @@
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
+use crate::operate::machines::Roles;
 use crate::setup::defaults::{CONFIG_FILE, DATA_DIR};
 use crate::setup::edge::HAPROXY;
 use crate::setup::service::is_nixos;
@@ -10,7 +11,6 @@ use crate::warning::warn;
 use drover_api::drover::Machine;
 use drover_files::Durability;
 use drover_transport::configuration::remove_private;
-use serde::{Deserialize, Serialize};
 use std::fs::Permissions;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
@@ -35,13 +35,6 @@ const LISTENERS: [&str; 6] =
 
 /// The last parts of keys whose values look like paths, but are ids of apps, free text, or what drover creates itself.
 const NO_FILES: [&str; 7] = ["privileged", "systems", "for", "attributes", "custom", "api_socket", "directory"];
-
-/// The daemons of a machine.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Roles {
-    pub(crate) is_master: bool,
-    pub(crate) is_agent: bool,
-}
 
 /// Shows what this machine inherits and what it lacks, and writes its configuration. Safe to repeat.
 pub(crate) fn take_over(context: &CommandContext, former: &Machine, roles: Roles, data_dir: &Path) -> Result<(), Failure> {
@@ -96,7 +89,7 @@ fn inherit(former: &Machine, roles: Roles) -> Result<(Table, Vec<String>), toml:
     // They are commands or their arguments. No daemon reports them, so a report that has one is forged.
     let forged = remove_private(&mut file).into_iter();
     warnings.extend(forged.map(|key| format!("{key} is left out: no daemon reports it, so {name} may be compromised")));
-    if former.is_edge && roles.is_agent {
+    if roles.is_edge {
         file.entry("edge").or_insert_with(|| Value::Table(Table::new()));
     } else if file.remove("edge").is_some() {
         warnings.push(format!("{name} had [edge], but was no admitted edge"));
@@ -192,8 +185,8 @@ mod tests {
     use super::*;
     use drover_api::drover::{MachineConfiguration, Time};
 
-    const BOTH: Roles = Roles { is_master: true, is_agent: true };
-    const AGENT: Roles = Roles { is_master: false, is_agent: true };
+    const BOTH: Roles = Roles { is_master: true, is_agent: true, is_edge: false };
+    const AGENT: Roles = Roles { is_master: false, is_agent: true, is_edge: false };
 
     #[test]
     fn a_machine_inherits_the_settings_of_its_roles_without_name_and_addresses() {
@@ -214,7 +207,7 @@ mod tests {
             let configuration =
                 text.clone().map(|text| MachineConfiguration { text, omitted: Vec::new(), is_of_master, since: Time(0) });
             let former = Machine { name: "n1".to_owned(), is_edge, configuration, ..Machine::default() };
-            let (file, warnings) = inherit(&former, roles).unwrap();
+            let (file, warnings) = inherit(&former, Roles { is_edge, ..roles }).unwrap();
             assert_eq!(file, expected.parse::<Table>().unwrap(), "{text:?}");
             assert!(warnings.concat().contains(warning) && warnings.is_empty() == warning.is_empty(), "{text:?}: {warnings:?}");
         }

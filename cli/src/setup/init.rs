@@ -11,7 +11,7 @@
 use crate::context::CommandContext;
 use crate::definitions::documents::Format;
 use crate::exit::{Exit, Failure};
-use crate::operate::token::{self, Roles};
+use crate::operate::machines::{JoinCommand, Roles};
 use crate::retry::{AttemptError, retry};
 use crate::setup::defaults::{CONFIG_FILE, DATA_DIR};
 use crate::setup::machine::{Identities, MachineArgs, directory_failure, print_next, with_port};
@@ -128,7 +128,8 @@ pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exi
     complete(context, &args, &identity, &before, settings.as_ref()).await?;
     if !machine.no_start && key.is_none() {
         if args.edge || settings.is_some() {
-            invite_masters(context, &advertise, Roles { agent: args.has_agent(), edge: args.edge }).await?;
+            invite_masters(context, &advertise, Roles { is_master: true, is_agent: args.has_agent(), is_edge: args.edge })
+                .await?;
         } else {
             print_next(context, "drover token create   # for each further machine; it prints what to run there");
         }
@@ -177,7 +178,8 @@ async fn invite_masters(context: &CommandContext, address: &str, roles: Roles) -
     let secret = context.client.send(routes::CreateToken::at(), &request).await?.decode()?.token;
     let machines = crate::text::count(uses as u64, "other machine");
     context.screen.notice(&format!("next, within an hour, on {machines}; the token gives control of the cluster:"));
-    context.screen.message(&format!("  {}\n", token::join_command(NodeRole::Master, roles, address, Some(&secret))));
+    let join = JoinCommand { roles, replaces: None, master: address, token: Some(&secret) };
+    context.screen.message(&format!("  {join}\n"));
     Ok(())
 }
 

@@ -2,10 +2,10 @@
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
+use crate::operate::machines::Roles;
 use crate::operate::token::RoleChoice;
 use crate::retry::{AttemptError, HANDOVER_TIMEOUT, combine, retry};
 use crate::setup::defaults::{API_PORT, CLUSTER_PORT};
-use crate::setup::inherited::Roles;
 use crate::setup::machine::{Identities, MachineArgs, directory_failure, own_address, print_next, with_port};
 use crate::setup::{cluster_secrets, edge, replace};
 use drover_api::drover::{Succession, code};
@@ -56,7 +56,7 @@ pub(crate) struct JoinArgs {
 /// `drover node join`.
 pub(crate) async fn join(context: &CommandContext, mut args: JoinArgs) -> Result<Exit, Failure> {
     if let Some(former) = &args.replaces {
-        let wanted = Roles { is_master: args.role == RoleChoice::Master, is_agent: args.agent };
+        let wanted = Roles { is_master: args.role == RoleChoice::Master, is_agent: args.agent, is_edge: args.edge };
         let roles =
             replace::before_join(context, former, &args.machine, (wanted, args.wait), async || args.ask_former().await).await?;
         (args.role, args.agent) = (if roles.is_master { RoleChoice::Master } else { RoleChoice::Agent }, roles.is_agent);

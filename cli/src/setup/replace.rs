@@ -9,10 +9,10 @@
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
-use crate::operate::machines;
+use crate::operate::machines::{self, JoinCommand, Roles};
 use crate::retry::{AttemptError, HANDOVER_TIMEOUT, retry};
 use crate::setup::defaults::DATA_DIR;
-use crate::setup::inherited::{self, Roles};
+use crate::setup::inherited;
 use crate::setup::machine::{Identities, MachineArgs, print_next};
 use crate::text;
 use drover_api::drover::{Machine, MachineRetirement, NodeRole, NodeState, SavedMachines, Succession, TokenRequest};
@@ -75,7 +75,8 @@ pub(crate) async fn before_join(
         return Err(Failure::new(Exit::NotPermitted, "this token admits no master")
             .remedy(format!("drover token create --role master --replaces {former}   # on a master")));
     }
-    let roles = Roles { is_master, is_agent: !is_master || wanted.is_agent || found.as_ref().is_some_and(|it| it.is_agent) };
+    let inherited = found.as_ref().map(Roles::from).unwrap_or_default();
+    let roles = Roles { is_master, is_agent: !is_master || wanted.is_agent || inherited.is_agent, ..inherited };
     if machine.existing(role_of(roles))?.is_some() {
         return Err(Failure::new(Exit::Failed, format!("this machine has joined already, and cannot replace {former}"))
             .remedy(format!("drover nodes remove {former} --gone   # on a master")));
@@ -119,7 +120,7 @@ pub(crate) fn around_restore(
     let others: Vec<Machine> =
         first().filter(|it| it.name != found.name).map(|it| Machine { configuration: None, ..it }).collect();
     let (roles, more) =
-        (Roles { is_master: true, is_agent: with_agent || found.is_agent }, names.len().saturating_sub(OTHERS_MAX));
+        (Roles { is_agent: with_agent || found.is_agent, ..Roles::from(&found) }, names.len().saturating_sub(OTHERS_MAX));
     let takeover = Takeover { former: found.name.clone(), roles, others, more };
     let master = restore()?;
     takeover.begin(context, Some(&found), &machine.data_dir)?;
@@ -150,9 +151,7 @@ impl Takeover {
             failure.remedy("run the command again as root (sudo)")
         })?;
         let Some(former) = former else { return Ok(()) };
-        let Roles { is_master, is_agent } = self.roles;
-        let own = machines::roles(&Machine { is_master, is_agent, is_edge: former.is_edge, ..Machine::default() });
-        context.screen.notice(&format!("this machine replaces {}, as {own}", former.name));
+        context.screen.notice(&format!("this machine replaces {}, as {}", former.name, self.roles));
         inherited::take_over(context, former, self.roles, data_dir)
     }
 
@@ -209,10 +208,10 @@ impl Takeover {
             let role = if other.is_master { NodeRole::Master } else { NodeRole::Agent };
             let request = TokenRequest { role, ttl_seconds: TOKEN_SECONDS, uses: 1, replaces };
             let token = client.send(routes::CreateToken::at(), &request).await?.decode()?.token;
-            let join = machines::join_command(&request, other, address);
-            let (name, roles) = (&other.name, machines::roles(other));
+            let (name, roles) = (&other.name, Roles::from(other));
+            let join = JoinCommand { roles, replaces: request.replaces.as_deref(), master: address, token: Some(&token) };
             context.screen.notice(&format!("next, within a day, on the machine that replaces {name} ({roles}):"));
-            context.screen.notice(&format!("  {join} --token {token}"));
+            context.screen.notice(&format!("  {join}"));
         }
         if self.more > 0 {
             print_next(context, &format!("drover token create --replaces NODE   # for each of {} further machines", self.more));
