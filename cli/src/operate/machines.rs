@@ -28,6 +28,17 @@ pub(crate) struct JoinCommand<'a> {
     pub(crate) token: Option<&'a str>,
 }
 
+impl Roles {
+    /// These roles and the others.
+    pub(crate) fn and(self, other: Self) -> Self {
+        Self {
+            is_master: self.is_master || other.is_master,
+            is_agent: self.is_agent || other.is_agent,
+            is_edge: self.is_edge || other.is_edge,
+        }
+    }
+}
+
 impl From<&Machine> for Roles {
     fn from(machine: &Machine) -> Self {
         Self { is_master: machine.is_master, is_agent: machine.is_agent, is_edge: machine.is_edge }

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, clap::Args)]
 pub(crate) struct AcmeArgs {
     /// Order certificates for the host names of routes, with this mail address; that agrees to the authority's terms of service
-    #[arg(long, value_name = "EMAIL", conflicts_with_all = ["no_start", "replaces"])]
+    #[arg(long, value_name = "EMAIL", conflicts_with = "no_start")]
     acme: Option<String>,
     /// The directory of the ACME authority [default: that of Let's Encrypt]
     #[arg(long, value_name = "URL", requires = "acme")]

@@ -43,7 +43,7 @@ pub(crate) struct InitArgs {
     #[arg(long)]
     agent: bool,
     /// Also serve the routes of apps on this machine, with HAProxy; includes --agent
-    #[arg(long, conflicts_with = "replaces")]
+    #[arg(long)]
     edge: bool,
     #[command(flatten)]
     acme: acme::AcmeArgs,
@@ -66,19 +66,19 @@ pub(crate) struct InitArgs {
 pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exit, Failure> {
     let machine = &args.machine;
     let before = machine.identities()?;
+    let settings = args.acme.request(machine)?;
+    if args.edge {
+        edge::check(machine)?;
+    }
     let former = args.from_backups.replaces.as_deref();
     if let Some((former, master)) = former.zip(before.master.as_ref().filter(|master| master.has_log))
         && let Some(takeover) = replace::Takeover::begun(&machine.data_dir, former)?
     {
         context.screen.notice("this machine has restored its cluster already, so no backup is read");
-        return takeover.finish_restore(context, machine, master, &before).await;
-    }
-    let settings = args.acme.request(machine)?;
-    if args.edge {
-        edge::check(machine)?;
+        return complete(context, &args, master, &before, settings.as_ref(), Some(&takeover)).await;
     }
     if let Some(master) = before.master.as_ref().filter(|_| args.wait) {
-        return complete(context, &args, master, &before, settings.as_ref()).await.map(|()| Exit::Ok);
+        return complete(context, &args, master, &before, settings.as_ref(), None).await;
     }
     let name = machine.name(before.master.as_ref())?;
     let advertise = machine.advertised_alone(&name, before.master.as_ref())?;
@@ -108,12 +108,12 @@ pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exi
             let backup = retry(&context.screen, timeout, fetch).await?;
             let not_restored = |error| recover::failure("the cluster was not restored", &error);
             let restore = || backup.restore(&machine.data_dir, &name, &advertise).map_err(not_restored);
-            let restored = replace::around_restore(context, former, machine, &backup, args.agent, restore);
+            let restored = replace::around_restore(context, former, machine, &backup, args.roles(), restore);
             // Unless it was moved to its place.
             backup.history.iter().for_each(|file| _ = std::fs::remove_file(file));
             let (master, takeover) = restored?;
             if let Some(takeover) = takeover {
-                return takeover.finish_restore(context, machine, &master, &before).await;
+                return complete(context, &args, &master, &before, settings.as_ref(), Some(&takeover)).await;
             }
             master
         }
@@ -125,11 +125,10 @@ pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exi
         key => directory::first_master(&machine.data_dir, &name, &advertise, key.as_ref())
             .map_err(|error| directory_failure(&error))?,
     };
-    complete(context, &args, &identity, &before, settings.as_ref()).await?;
+    complete(context, &args, &identity, &before, settings.as_ref(), None).await?;
     if !machine.no_start && key.is_none() {
         if args.edge || settings.is_some() {
-            invite_masters(context, &advertise, Roles { is_master: true, is_agent: args.has_agent(), is_edge: args.edge })
-                .await?;
+            invite_masters(context, &advertise, args.roles()).await?;
         } else {
             print_next(context, "drover token create   # for each further machine; it prints what to run there");
         }
@@ -141,30 +140,36 @@ pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exi
 }
 
 impl InitArgs {
-    fn has_agent(&self) -> bool {
-        self.agent || self.edge
+    fn roles(&self) -> Roles {
+        Roles { is_master: true, is_agent: self.agent || self.edge, is_edge: self.edge }
     }
 }
 
-/// Gives a master its other roles, starts its daemons, and gives the cluster these settings.
+/// Gives a master its other roles, starts its daemons, gives the cluster these settings, and retires the machine that it replaces.
 async fn complete(
     context: &CommandContext,
     args: &InitArgs,
     master: &Identity,
     before: &Identities,
     settings: Option<&SettingsRequest>,
-) -> Result<(), Failure> {
+    takeover: Option<&replace::Takeover>,
+) -> Result<Exit, Failure> {
     if args.edge {
         edge::configure(context, &args.machine).await?;
     }
-    args.machine.complete(context, master, args.has_agent(), before).await?;
+    let roles = args.roles().and(takeover.map(|takeover| takeover.roles).unwrap_or_default());
+    args.machine.complete(context, master, roles.is_agent, before).await?;
     if let Some(settings) = settings {
         acme::set(context, settings).await?;
+    }
+    // Until it is retired, the former machine may be an edge with the same name.
+    if let Some(takeover) = takeover {
+        takeover.finish_restore(context, &args.machine, master).await?;
     }
     if args.edge && !args.machine.no_start {
         edge::wait_until_serving(context, &master.name).await?;
     }
-    Ok(())
+    Ok(Exit::Ok)
 }
 
 /// Prints the command with which the cluster gets its three masters, unless it has them.
@@ -257,7 +262,7 @@ async fn rejoin(
     let token = key.token(Role::Master);
     // The other masters need a moment to elect a leader, and to notice that the former master of this machine is gone.
     let timeout = (!args.wait).then_some(args.machine.timeout);
-    let attempt = async || match join::request(Some(&token), peers, options, args.has_agent()).await {
+    let attempt = async || match join::request(Some(&token), peers, options, args.roles().is_agent).await {
         Err(AttemptError::Permanent(failure)) if failure.exit == Exit::NotPermitted => Err(failure
             .because("no second cluster was created; this machine needs another token than that of `drover cluster secrets`")
             .remedy(join_commands("MASTER:7071"))

@@ -44,7 +44,7 @@ pub(crate) struct JoinArgs {
     #[arg(long, value_name = "NODE")]
     replaces: Option<String>,
     /// Also serve the routes of apps on this machine, with HAProxy; includes --agent. Unless it is a master, it needs `drover proxy admit`
-    #[arg(long, conflicts_with = "replaces")]
+    #[arg(long)]
     edge: bool,
     /// Keep trying, without a time limit, while the token's file is missing or empty, or no master can admit this machine yet
     #[arg(long)]
@@ -55,8 +55,12 @@ pub(crate) struct JoinArgs {
 
 /// `drover node join`.
 pub(crate) async fn join(context: &CommandContext, mut args: JoinArgs) -> Result<Exit, Failure> {
+    if args.edge {
+        edge::check(&args.machine)?;
+    }
     if let Some(former) = &args.replaces {
-        let wanted = Roles { is_master: args.role == RoleChoice::Master, is_agent: args.agent, is_edge: args.edge };
+        let wanted =
+            Roles { is_master: args.role == RoleChoice::Master, is_agent: args.agent || args.edge, is_edge: args.edge };
         let roles =
             replace::before_join(context, former, &args.machine, (wanted, args.wait), async || args.ask_former().await).await?;
         (args.role, args.agent) = (if roles.is_master { RoleChoice::Master } else { RoleChoice::Agent }, roles.is_agent);
@@ -67,9 +71,6 @@ pub(crate) async fn join(context: &CommandContext, mut args: JoinArgs) -> Result
     };
     let with_agent = (args.agent || args.edge) && role == Role::Master;
     let machine = &args.machine;
-    if args.edge {
-        edge::check(machine)?;
-    }
     let before = match with_agent {
         true => machine.identities()?,
         // The directory of the other role may not be readable.
@@ -104,7 +105,10 @@ pub(crate) async fn join(context: &CommandContext, mut args: JoinArgs) -> Result
     match role {
         _ if !args.edge || machine.no_start => {}
         Role::Master => edge::wait_until_serving(context, &name).await?,
-        Role::Agent => print_next(context, &format!("drover proxy admit {name}   # on a master")),
+        Role::Agent => {
+            let unless = args.replaces.as_ref().map(|former| format!(", unless {former} was an admitted edge"));
+            print_next(context, &format!("drover proxy admit {name}   # on a master{}", unless.unwrap_or_default()));
+        }
     }
     if !machine.no_start {
         print_next(

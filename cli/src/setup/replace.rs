@@ -75,8 +75,8 @@ pub(crate) async fn before_join(
         return Err(Failure::new(Exit::NotPermitted, "this token admits no master")
             .remedy(format!("drover token create --role master --replaces {former}   # on a master")));
     }
-    let inherited = found.as_ref().map(Roles::from).unwrap_or_default();
-    let roles = Roles { is_master, is_agent: !is_master || wanted.is_agent || inherited.is_agent, ..inherited };
+    let roles = wanted.and(found.as_ref().map(Roles::from).unwrap_or_default());
+    let roles = Roles { is_master, is_agent: !is_master || roles.is_agent, ..roles };
     if machine.existing(role_of(roles))?.is_some() {
         return Err(Failure::new(Exit::Failed, format!("this machine has joined already, and cannot replace {former}"))
             .remedy(format!("drover nodes remove {former} --gone   # on a master")));
@@ -95,7 +95,7 @@ pub(crate) fn around_restore(
     former: Option<&str>,
     machine: &MachineArgs,
     backup: &Backup,
-    with_agent: bool,
+    wanted: Roles,
     restore: impl FnOnce() -> Result<Identity, Failure>,
 ) -> Result<(Identity, Option<Takeover>), Failure> {
     let failed = |exit| Failure::new(exit, "the cluster was not restored");
@@ -119,8 +119,7 @@ pub(crate) fn around_restore(
     };
     let others: Vec<Machine> =
         first().filter(|it| it.name != found.name).map(|it| Machine { configuration: None, ..it }).collect();
-    let (roles, more) =
-        (Roles { is_agent: with_agent || found.is_agent, ..Roles::from(&found) }, names.len().saturating_sub(OTHERS_MAX));
+    let (roles, more) = (wanted.and(Roles::from(&found)), names.len().saturating_sub(OTHERS_MAX));
     let takeover = Takeover { former: found.name.clone(), roles, others, more };
     let master = restore()?;
     takeover.begin(context, Some(&found), &machine.data_dir)?;
@@ -155,27 +154,25 @@ impl Takeover {
         inherited::take_over(context, former, self.roles, data_dir)
     }
 
-    /// Starts the restored master, retires the former machine, and prints the commands for the other new machines.
+    /// Once the restored master runs: retires the former machine, and prints the commands for the other new machines.
     pub(crate) async fn finish_restore(
         &self,
         context: &CommandContext,
         machine: &MachineArgs,
         master: &Identity,
-        before: &Identities,
-    ) -> Result<Exit, Failure> {
-        machine.complete(context, master, self.roles.is_agent, before).await?;
+    ) -> Result<(), Failure> {
         let former = &self.former;
         if machine.no_start || machine.data_dir != Path::new(DATA_DIR) {
             print_next(context, &format!("drover nodes remove {former} --gone   # when the master runs"));
             print_next(context, "drover token create --replaces NODE   # for each other former machine");
-            return Ok(Exit::Ok);
+            return Ok(());
         }
         let unfinished =
             |failure: Failure| failure.because("the cluster is restored and runs; the same command continues from here");
         self.retire(context, machine).await.map_err(unfinished)?;
         self.invite_others(context, master.advertise.as_deref().unwrap_or_default()).await.map_err(unfinished)?;
         print_next(context, "drover backups restore --all   # when the machines have joined");
-        Ok(Exit::Ok)
+        Ok(())
     }
 
     async fn retire(&self, context: &CommandContext, machine: &MachineArgs) -> Result<(), Failure> {
