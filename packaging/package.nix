@@ -43,7 +43,7 @@ rustPlatform.buildRustPackage (finalAttrs: {
   postInstall = ''
     install -D -m 644 units/*.service units/*.slice units/*.socket units/*.path units/*.target -t $out/lib/systemd/system
     install -D -m 644 units/drover-.service.d/*.conf -t $out/lib/systemd/system/drover-.service.d
-    substituteInPlace $out/lib/systemd/system/droverd-{master,agent,apply,app@,app-watch@,withdraw}.service --replace-fail /usr/bin/drover $out/bin/drover
+    substituteInPlace $out/lib/systemd/system/droverd-{master,agent,apply,app@,app-watch@,volumes,withdraw}.service --replace-fail /usr/bin/drover $out/bin/drover
     # From the PATH of units, where the agent looks for it too.
     substituteInPlace $out/lib/systemd/system/droverd-haproxy.service --replace-fail /usr/sbin/haproxy '/usr/bin/env haproxy'
     install -D -m 644 units/sysusers.d/*.conf -t $out/lib/sysusers.d

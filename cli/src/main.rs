@@ -217,10 +217,9 @@ impl Command {
 
     fn reach(&self) -> Reach {
         use operate::cluster::ClusterCommand::{AcceptCopy, Init, Recover, Secrets, Snapshot};
+        use operate::nodes::NodesCommand::{Join, VolumeFile};
         match self {
-            Self::Cluster(Init(_)) | Self::Nodes(operate::nodes::NodesCommand::Join(_)) => {
-                Reach::Machine { asks_masters: false }
-            }
+            Self::Cluster(Init(_)) | Self::Nodes(Join(_) | VolumeFile(_)) => Reach::Machine { asks_masters: false },
             Self::Cluster(Recover { .. } | AcceptCopy { .. } | Snapshot(_)) | Self::Doctor(_) => {
                 Reach::Machine { asks_masters: true }
             }

@@ -14,3 +14,4 @@ pub(crate) mod machine;
 pub(crate) mod recover;
 pub(crate) mod replace;
 pub(crate) mod service;
+pub(crate) mod volume_file;

@@ -2,11 +2,15 @@
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
+use crate::setup::volume_file::size::Size;
 use crate::warning::warn;
 use drover_api::drover::{DrainPreview, Machine, MachineRetirement, NodeState};
 use drover_api::routes;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+
+/// The remedy for a successor that has not joined yet.
+pub(crate) const ADD_VOLUME_FILE: &str = "add --volume-file SIZE to its command";
 
 /// What a machine is. It is shown as `master, agent and edge`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +26,7 @@ pub(crate) struct Roles {
 pub(crate) struct JoinCommand<'a> {
     pub(crate) roles: Roles,
     pub(crate) replaces: Option<&'a str>,
+    pub(crate) volume_file: Option<Size>,
     /// The address of a master.
     pub(crate) master: &'a str,
     /// Without it, the token is in a file.
@@ -65,6 +70,7 @@ impl fmt::Display for JoinCommand<'_> {
             (is_master && is_agent).then(|| "--agent".to_owned()),
             // A successor inherits that role.
             (is_edge && self.replaces.is_none()).then(|| "--edge".to_owned()),
+            self.volume_file.filter(|_| is_agent).map(|size| format!("--volume-file {size}")),
             Some(format!("--master {}", quoted(self.master))),
             Some(self.token.map_or_else(|| "--token-file FILE".to_owned(), |token| format!("--token {token}"))),
         ];
@@ -86,6 +92,15 @@ pub(crate) async fn remove_gone(context: &CommandContext, name: &str, yes: bool)
     context.client.send(routes::RetireMachine::at(name), &MachineRetirement::default()).await?;
     context.screen.notice(&format!("{name} is removed as {roles}"));
     Ok(Exit::Ok)
+}
+
+/// Warns that the successor of a machine does not inherit its reflinks. `remedy` is what gives them to the successor.
+pub(crate) async fn warn_of_reflinks(context: &CommandContext, name: &str, remedy: &str) -> Result<(), Failure> {
+    let nodes = context.client.read(routes::ListNodes::at().with("search", name)).await?.nodes;
+    if nodes.iter().any(|node| node.name.eq_ignore_ascii_case(name) && node.has_reflinks) {
+        warn(&context.screen, &[format!("{name} had reflinks. Unless its successor has XFS or Btrfs, {remedy}")]);
+    }
+    Ok(())
 }
 
 /// Warns of the apps that have written paths of a machine, which no backup has. They wait for it until it is retired.
@@ -121,9 +136,12 @@ mod tests {
         let all = JoinCommand { roles, master: "n1:7071", token: Some("T"), ..JoinCommand::default() };
         let agent =
             JoinCommand { roles: Roles { is_agent: true, ..Roles::default() }, master: "[::1]:7071", token: None, ..all };
+        let (volume_file, master) = ("1024M".parse().ok(), Roles { is_master: true, ..Roles::default() });
         for (command, options) in [
             (all, "--role master --agent --edge --master n1:7071 --token T"),
             (JoinCommand { replaces: Some("n2"), ..all }, "--replaces n2 --role master --agent --master n1:7071 --token T"),
+            (JoinCommand { volume_file, ..agent }, "--role agent --volume-file 1G --master '[::1]:7071' --token-file FILE"),
+            (JoinCommand { volume_file, roles: master, ..all }, "--role master --master n1:7071 --token T"),
             (agent, "--role agent --master '[::1]:7071' --token-file FILE"),
         ] {
             assert_eq!(command.to_string(), format!("drover node join {options}"));

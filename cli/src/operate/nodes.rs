@@ -5,6 +5,7 @@ use crate::exit::{Exit, Failure};
 use crate::names::{self, exact_node};
 use crate::screen::{Format, KeyValueList, Listing, StatusDot, Style, Table};
 use crate::setup::join::{self, JoinArgs};
+use crate::setup::volume_file::{self, VolumeFileArgs};
 use crate::text;
 use crate::workloads::{tasks, top, volumes};
 use drain::DrainArgs;
@@ -127,6 +128,15 @@ Examples:
   drover node join --master n1:7071 --token drover1.… --role master --advertise n2:7071
   drover node join --wait --master n1 --master n2 --token-file /run/master-token --role master --agent")]
     Join(JoinArgs),
+    /// Give the volumes of this machine reflinks, with an XFS in a file; or enlarge that file
+    #[command(after_help = "\
+Examples:
+  drover node volume-file 100G    make the file, or enlarge it to this size
+  drover node volume-file         mount it, as each start of the agent does
+
+Run it as root on the node. Existing volumes are copied into a new file, and the tasks of the node are stopped meanwhile.
+If it is interrupted, run it again. It changes nothing if the volumes are on XFS or Btrfs already.")]
+    VolumeFile(VolumeFileArgs),
 }
 
 /// `drover nodes …`.
@@ -152,6 +162,7 @@ pub(crate) async fn run(context: &CommandContext, command: NodesCommand) -> Resu
         }
         NodesCommand::Remove { node, force, yes, .. } => remove(context, &node, force, yes).await,
         NodesCommand::Join(args) => join::join(context, args).await,
+        NodesCommand::VolumeFile(args) => volume_file::run(context, &args).await,
     }
 }
 

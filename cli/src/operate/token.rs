@@ -158,6 +158,7 @@ async fn create(
     if let Some(former) = &former {
         screen.notice(&format!("that machine replaces {} ({})", former.name, Roles::from(former)));
         machines::warn_of_paths(context, &former.name).await?;
+        machines::warn_of_reflinks(context, &former.name, machines::ADD_VOLUME_FILE).await?;
     }
     if !screen.is_for_programs() {
         let masters = context.client.read(routes::ListMasters::at()).await.map(|list| list.masters).unwrap_or_default();
@@ -176,8 +177,13 @@ async fn create(
             "next, on the new machine, with the token in FILE:"
         });
         let master = leader.map_or("MASTER:7071", |leader| leader.address.as_str());
-        let command =
-            JoinCommand { roles: Roles { is_master, ..roles }, replaces: request.replaces.as_deref(), master, token: shown };
+        let command = JoinCommand {
+            roles: Roles { is_master, ..roles },
+            replaces: request.replaces.as_deref(),
+            volume_file: None,
+            master,
+            token: shown,
+        };
         screen.message(&format!("  {command}\n"));
     }
     Ok(Exit::Ok)

@@ -15,6 +15,7 @@ use crate::operate::machines::{JoinCommand, Roles};
 use crate::retry::{AttemptError, retry};
 use crate::setup::defaults::{CONFIG_FILE, DATA_DIR};
 use crate::setup::machine::{Identities, MachineArgs, directory_failure, print_next, with_port};
+use crate::setup::volume_file::{self, size::Size};
 use crate::setup::{acme, cluster_secrets, edge, from_backups, join, recover, replace};
 use drover_api::drover::{NodeRole, SettingsRequest, TokenRequest};
 use drover_api::routes;
@@ -45,6 +46,9 @@ pub(crate) struct InitArgs {
     /// Also serve the routes of apps on this machine, with HAProxy; includes --agent
     #[arg(long)]
     edge: bool,
+    /// Keep the volumes in an XFS file of this size, which gives them reflinks, unless they have those already; includes --agent
+    #[arg(long, value_name = "SIZE")]
+    volume_file: Option<Size>,
     #[command(flatten)]
     acme: acme::AcmeArgs,
     /// The file `authority` of `drover cluster secrets`; the cluster then accepts the tokens that were made with it
@@ -70,6 +74,7 @@ pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exi
     if args.edge {
         edge::check(machine)?;
     }
+    volume_file::check(machine, args.volume_file).await?;
     let former = args.from_backups.replaces.as_deref();
     if let Some((former, master)) = former.zip(before.master.as_ref().filter(|master| master.has_log))
         && let Some(takeover) = replace::Takeover::begun(&machine.data_dir, former)?
@@ -127,8 +132,8 @@ pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exi
     };
     complete(context, &args, &identity, &before, settings.as_ref(), None).await?;
     if !machine.no_start && key.is_none() {
-        if args.edge || settings.is_some() {
-            invite_masters(context, &advertise, args.roles()).await?;
+        if args.edge || settings.is_some() || args.volume_file.is_some() {
+            invite_masters(context, &advertise, &args).await?;
         } else {
             print_next(context, "drover token create   # for each further machine; it prints what to run there");
         }
@@ -141,7 +146,7 @@ pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exi
 
 impl InitArgs {
     fn roles(&self) -> Roles {
-        Roles { is_master: true, is_agent: self.agent || self.edge, is_edge: self.edge }
+        Roles { is_master: true, is_agent: self.agent || self.edge || self.volume_file.is_some(), is_edge: self.edge }
     }
 }
 
@@ -154,6 +159,7 @@ async fn complete(
     settings: Option<&SettingsRequest>,
     takeover: Option<&replace::Takeover>,
 ) -> Result<Exit, Failure> {
+    volume_file::configure(context, &args.machine, args.volume_file).await?;
     if args.edge {
         edge::configure(context, &args.machine).await?;
     }
@@ -164,7 +170,7 @@ async fn complete(
     }
     // Until it is retired, the former machine may be an edge with the same name.
     if let Some(takeover) = takeover {
-        takeover.finish_restore(context, &args.machine, master).await?;
+        takeover.finish_restore(context, &args.machine, master, args.volume_file).await?;
     }
     if args.edge && !args.machine.no_start {
         edge::wait_until_serving(context, &master.name).await?;
@@ -173,7 +179,7 @@ async fn complete(
 }
 
 /// Prints the command with which the cluster gets its three masters, unless it has them.
-async fn invite_masters(context: &CommandContext, address: &str, roles: Roles) -> Result<(), Failure> {
+async fn invite_masters(context: &CommandContext, address: &str, args: &InitArgs) -> Result<(), Failure> {
     const MASTERS: usize = 3;
     let uses = MASTERS.saturating_sub(context.client.read(routes::ListMasters::at()).await?.masters.len());
     if uses == 0 || context.screen.is_for_programs() {
@@ -183,7 +189,13 @@ async fn invite_masters(context: &CommandContext, address: &str, roles: Roles) -
     let secret = context.client.send(routes::CreateToken::at(), &request).await?.decode()?.token;
     let machines = crate::text::count(uses as u64, "other machine");
     context.screen.notice(&format!("next, within an hour, on {machines}; the token gives control of the cluster:"));
-    let join = JoinCommand { roles, replaces: None, master: address, token: Some(&secret) };
+    let join = JoinCommand {
+        roles: args.roles(),
+        replaces: None,
+        volume_file: args.volume_file,
+        master: address,
+        token: Some(&secret),
+    };
     context.screen.message(&format!("  {join}\n"));
     Ok(())
 }

@@ -7,6 +7,7 @@ use crate::operate::token::RoleChoice;
 use crate::retry::{AttemptError, HANDOVER_TIMEOUT, combine, retry};
 use crate::setup::defaults::{API_PORT, CLUSTER_PORT};
 use crate::setup::machine::{Identities, MachineArgs, directory_failure, own_address, print_next, with_port};
+use crate::setup::volume_file::{self, size::Size};
 use crate::setup::{cluster_secrets, edge, replace};
 use drover_api::drover::{Succession, code};
 use drover_pki::token::MalformedToken;
@@ -46,6 +47,9 @@ pub(crate) struct JoinArgs {
     /// Also serve the routes of apps on this machine, with HAProxy; includes --agent. Unless it is a master, it needs `drover proxy admit`
     #[arg(long)]
     edge: bool,
+    /// Keep the volumes in an XFS file of this size, which gives them reflinks, unless they have those already; includes --agent
+    #[arg(long, value_name = "SIZE")]
+    volume_file: Option<Size>,
     /// Keep trying, without a time limit, while the token's file is missing or empty, or no master can admit this machine yet
     #[arg(long)]
     wait: bool,
@@ -58,18 +62,20 @@ pub(crate) async fn join(context: &CommandContext, mut args: JoinArgs) -> Result
     if args.edge {
         edge::check(&args.machine)?;
     }
+    volume_file::check(&args.machine, args.volume_file).await?;
+    args.agent |= args.edge || args.volume_file.is_some();
     if let Some(former) = &args.replaces {
-        let wanted =
-            Roles { is_master: args.role == RoleChoice::Master, is_agent: args.agent || args.edge, is_edge: args.edge };
+        let wanted = Roles { is_master: args.role == RoleChoice::Master, is_agent: args.agent, is_edge: args.edge };
         let roles =
             replace::before_join(context, former, &args.machine, (wanted, args.wait), async || args.ask_former().await).await?;
-        (args.role, args.agent) = (if roles.is_master { RoleChoice::Master } else { RoleChoice::Agent }, roles.is_agent);
+        (args.role, args.agent) =
+            (if roles.is_master { RoleChoice::Master } else { RoleChoice::Agent }, roles.is_agent || args.agent);
     }
     let role = match args.role {
         RoleChoice::Agent => Role::Agent,
         RoleChoice::Master => Role::Master,
     };
-    let with_agent = (args.agent || args.edge) && role == Role::Master;
+    let with_agent = args.agent && role == Role::Master;
     let machine = &args.machine;
     let before = match with_agent {
         true => machine.identities()?,
@@ -98,6 +104,7 @@ pub(crate) async fn join(context: &CommandContext, mut args: JoinArgs) -> Result
     };
     let identity = retry(&context.screen, (!args.wait).then_some(HANDOVER_TIMEOUT), attempt).await?;
     args.replaces.iter().for_each(|former| context.screen.notice(&format!("{former} is retired")));
+    volume_file::configure(context, machine, args.volume_file).await?;
     if args.edge {
         edge::configure(context, machine).await?;
     }

@@ -14,10 +14,13 @@ use crate::retry::{AttemptError, HANDOVER_TIMEOUT, retry};
 use crate::setup::defaults::DATA_DIR;
 use crate::setup::inherited;
 use crate::setup::machine::{Identities, MachineArgs, print_next};
+use crate::setup::volume_file::size::Size;
 use crate::text;
 use drover_api::drover::{Machine, MachineRetirement, NodeRole, NodeState, SavedMachines, Succession, TokenRequest};
-use drover_api::routes;
+use drover_api::{reflinks, routes};
 use drover_files::Durability;
+use drover_files::reflinks::has_reflinks;
+use drover_files::volume_file::Layout;
 use drover_pki::backup::Backup;
 use drover_pki::{Identity, JoinToken, Role};
 use serde::{Deserialize, Serialize};
@@ -155,11 +158,13 @@ impl Takeover {
     }
 
     /// Once the restored master runs: retires the former machine, and prints the commands for the other new machines.
+    /// These get the `volume_file` of this one.
     pub(crate) async fn finish_restore(
         &self,
         context: &CommandContext,
         machine: &MachineArgs,
         master: &Identity,
+        volume_file: Option<Size>,
     ) -> Result<(), Failure> {
         let former = &self.former;
         if machine.no_start || machine.data_dir != Path::new(DATA_DIR) {
@@ -170,7 +175,7 @@ impl Takeover {
         let unfinished =
             |failure: Failure| failure.because("the cluster is restored and runs; the same command continues from here");
         self.retire(context, machine).await.map_err(unfinished)?;
-        self.invite_others(context, master.advertise.as_deref().unwrap_or_default()).await.map_err(unfinished)?;
+        self.invite_others(context, master.advertise.as_deref().unwrap_or_default(), volume_file).await.map_err(unfinished)?;
         print_next(context, "drover backups restore --all   # when the machines have joined");
         Ok(())
     }
@@ -179,6 +184,9 @@ impl Takeover {
         let Identities { master, agent } = machine.identities()?;
         let except = master.into_iter().chain(agent).map(|identity| identity.id).collect();
         machines::warn_of_paths(context, &self.former).await?;
+        if !has_reflinks(&Layout::of(&machine.data_dir).volumes).is_ok_and(|has| has) {
+            machines::warn_of_reflinks(context, &self.former, &format!("run `{}` there", reflinks::COMMAND)).await?;
+        }
         context.screen.notice(&format!("checking that {} is gone", self.former));
         match context.client.send(routes::RetireMachine::at(&self.former), &MachineRetirement { except }).await {
             // An earlier command has retired it, or it was only a master, which the restore has removed.
@@ -189,7 +197,7 @@ impl Takeover {
         Ok(())
     }
 
-    async fn invite_others(&self, context: &CommandContext, address: &str) -> Result<(), Failure> {
+    async fn invite_others(&self, context: &CommandContext, address: &str, volume_file: Option<Size>) -> Result<(), Failure> {
         let client = &context.client;
         let nodes = client.read(routes::ListNodes::at()).await?.nodes;
         let masters = client.read(routes::ListMasters::at()).await?.masters;
@@ -202,11 +210,15 @@ impl Takeover {
                 continue;
             }
             machines::warn_of_paths(context, &other.name).await?;
+            if volume_file.is_none() {
+                machines::warn_of_reflinks(context, &other.name, machines::ADD_VOLUME_FILE).await?;
+            }
             let role = if other.is_master { NodeRole::Master } else { NodeRole::Agent };
             let request = TokenRequest { role, ttl_seconds: TOKEN_SECONDS, uses: 1, replaces };
             let token = client.send(routes::CreateToken::at(), &request).await?.decode()?.token;
             let (name, roles) = (&other.name, Roles::from(other));
-            let join = JoinCommand { roles, replaces: request.replaces.as_deref(), master: address, token: Some(&token) };
+            let join =
+                JoinCommand { roles, replaces: request.replaces.as_deref(), volume_file, master: address, token: Some(&token) };
             context.screen.notice(&format!("next, within a day, on the machine that replaces {name} ({roles}):"));
             context.screen.notice(&format!("  {join}"));
         }

@@ -129,7 +129,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// there is one. A new value of `permissions` replaces those of `config`.
 ///
 /// # Errors
-/// The node has no agent identity, its ledger cannot be read or written, or the kernel does not report the boot id.
+/// The node has no agent identity, its volume file is not mounted, its ledger cannot be read or written, or the kernel does not report
+/// the boot id.
 pub async fn run(
     config: AgentConfig,
     permissions: watch::Receiver<Permissions>,
@@ -139,6 +140,7 @@ pub async fn run(
     shutdown: CancellationToken,
 ) -> anyhow::Result<()> {
     let credentials = Credentials::load(&config.data_dir, Role::Agent).context("this node is not an agent of a cluster")?;
+    machine::facts::check_volume_file(&config.data_dir)?;
     credentials.complete_renewal();
     let id = AgentId::new(credentials.identity.id.clone());
     let (ledger, recorded) = LedgerFile::open(&config.data_dir.join("agent"), &id)?;

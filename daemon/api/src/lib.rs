@@ -41,6 +41,7 @@ pub use template::one_off::read_request as read_one_off;
 
 pub use drover_core::model::tasks::store_paths;
 pub use drover_core::model::tasks::system;
+pub use drover_core::node::unit::VIEWS;
 pub use template::network::{CLUSTER_NETWORK, as_on_bridge};
 pub use template::resources::{CPUS_MAX, MEBIBYTES_MAX};
 pub use template::volumes::check_name as check_volume_name;

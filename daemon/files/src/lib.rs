@@ -7,6 +7,7 @@ pub mod reflinks;
 #[cfg(target_os = "linux")]
 pub mod reserve;
 pub mod space;
+pub mod volume_file;
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};

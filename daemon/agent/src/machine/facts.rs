@@ -8,6 +8,7 @@ use drover_core::model::tasks::resources::{Pool, Pools, Ports, Scalars};
 use drover_core::model::tasks::sandbox::Manager;
 use drover_core::node::unit::volumes_directory;
 use drover_files::reflinks::has_reflinks;
+use drover_files::volume_file::Layout;
 use std::path::{Path, PathBuf};
 use tracing::warn;
 
@@ -59,6 +60,19 @@ pub(crate) fn state_root(manager: Manager, systemd: u32) -> anyhow::Result<Strin
     given
         .or_else(|| std::env::var("HOME").ok().map(|home| format!("{home}/{below_home}")))
         .with_context(|| format!("neither {variable} nor HOME is set"))
+}
+
+/// Checks that the directory of the volumes is the real one. Otherwise new volumes would be made below the mount point, and the leader
+/// would learn that the others are missing.
+///
+/// # Errors
+/// The node has a volume file that is not mounted.
+pub(crate) fn check_volume_file(data_dir: &Path) -> anyhow::Result<()> {
+    let layout = Layout::of(data_dir);
+    let (file, volumes) = (layout.file.display(), layout.volumes.display());
+    let awaits_mount = layout.awaits_mount().with_context(|| format!("cannot read {volumes}"))?;
+    anyhow::ensure!(!awaits_mount, "the volume file {file} is not mounted at {volumes}: run `drover node volume-file`");
+    Ok(())
 }
 
 /// The ability of a node whose volumes have reflinks.
@@ -137,13 +151,15 @@ fn resolve(configured: &ResourceOverrides, available: Scalars, ports: Ports) -> 
 fn machine(data_dir: &Path) -> Scalars {
     let cpus = std::thread::available_parallelism().map_or(0, |n| n.get() as u64);
     let existing = data_dir.ancestors().find(|dir| dir.exists()).unwrap_or(Path::new("/"));
-    let disk = nix::sys::statvfs::statvfs(existing).map_or(0, |fs| fs.blocks() * fs.fragment_size());
-    Scalars {
-        cpus_milli: cpus * 1000,
-        mem_bytes: less_kept(machine_memory(), MEM_KEPT_BYTES),
-        disk_bytes: less_kept(disk, DISK_KEPT_BYTES),
-        ..Scalars::ZERO
-    }
+    let size_of = |path: &Path| nix::sys::statvfs::statvfs(path).map_or(0, |fs| fs.blocks() * fs.fragment_size());
+    let layout = Layout::of(data_dir);
+    let disk_bytes = match layout.is_mounted() {
+        // No service of the machine writes to a volume file, but snapshots do.
+        Ok(true) => less_kept(size_of(&layout.volumes), 0),
+        Ok(false) => less_kept(size_of(existing), DISK_KEPT_BYTES),
+        Err(_) => 0,
+    };
+    Scalars { cpus_milli: cpus * 1000, mem_bytes: less_kept(machine_memory(), MEM_KEPT_BYTES), disk_bytes, ..Scalars::ZERO }
 }
 
 fn less_kept(available: u64, at_least: u64) -> u64 {
