@@ -5,7 +5,7 @@ use crate::exit::{Exit, Failure};
 use crate::names::{self, Target};
 use crate::operate::{frameworks, nodes};
 use crate::screen::{StatusDot, Style};
-use crate::workloads::{apps, backups, jobs, logs, tasks};
+use crate::workloads::{apps, backups, jobs, logs, tasks, volumes};
 use crate::{text, warning};
 use drover_api::drover::AppState::{Deploying, Failing, Finished, Healthy, Suspended, Unreachable, Waiting};
 use drover_api::drover::{AppState, Master, MasterRole, NodeMaintenance, Severity, Status};
@@ -187,6 +187,7 @@ fn page(status: &Status, style: Style, now: Timestamp) -> String {
     }
     out.push('\n');
     out.extend(status.backups.iter().map(|status| format!("  backups {}\n", backups::view::summary(status, now))));
+    out.extend(status.standbys.iter().map(|status| format!("  standbys {}\n", volumes::standby::summary(status, now))));
     out.push_str(&versions(status));
     out.push_str(&warning::render(&status.warnings, style, now));
     if status.more_warnings > 0 {

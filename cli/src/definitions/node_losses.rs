@@ -4,7 +4,8 @@ use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{StatusDot, Style};
 use crate::text;
-use drover_api::drover::{ApplyRequest, LossOutcome, Losses, LostApp, NodeLoss, Remaining};
+use crate::workloads::volumes::standby;
+use drover_api::drover::{ApplyRequest, LossOutcome, Losses, LostApp, LostVolume, NodeLoss, Remaining};
 use drover_api::routes::{self, Call, Target};
 use jiff::Timestamp;
 use serde_json::json;
@@ -55,10 +56,7 @@ fn render(loss: &NodeLoss, style: Style, now: Timestamp) -> String {
     lines.extend(loss.apps.iter().map(app_line));
     lines.extend(loss.every_node.iter().map(|app| format!("{app}: loses its instance there, which needs no replacement")));
     lines.extend(loss.jobs.iter().map(|job| format!("job {}: fits on no other node ({})", job.job, job.because)));
-    lines.extend(loss.volumes.iter().map(|volume| match volume.backed_up_at {
-        Some(at) => format!("volume {}: last backup {}", volume.volume, text::relative(at, now)),
-        None => format!("volume {}: no backup", volume.volume),
-    }));
+    lines.extend(loss.volumes.iter().map(|volume| volume_line(volume, now)));
     let others = text::count(loss.other_tasks.into(), "task");
     lines.extend((loss.other_tasks > 0).then(|| format!("also lost: {others} of jobs, commands or frameworks")));
     let lines: String = lines.iter().map(|line| format!("    {line}\n")).collect();
@@ -68,6 +66,14 @@ fn render(loss: &NodeLoss, style: Style, now: Timestamp) -> String {
 fn remaining(machines: Remaining, otherwise: &str) -> String {
     let left = format!("{} of {} left", machines.remaining, machines.total);
     if machines.is_enough() { left } else { format!("{left}: {otherwise}") }
+}
+
+fn volume_line(volume: &LostVolume, now: Timestamp) -> String {
+    let how = if volume.fails_over { "promoted with no command" } else { "for `drover volumes promote`" };
+    let standby = volume.standby.as_ref().map(|it| format!("standby on {}, {how}; ", standby::brief(it, now)));
+    let backup =
+        volume.backed_up_at.map_or_else(|| "no backup".to_owned(), |at| format!("last backup {}", text::relative(at, now)));
+    format!("volume {}: {}{backup}", volume.volume, standby.unwrap_or_default())
 }
 
 fn app_line(app: &LostApp) -> String {

@@ -9,11 +9,13 @@ use archives::{ExportArgs, ImportArgs};
 use drover_api::drover::{Volume, VolumeDetail, VolumeState};
 use drover_api::routes;
 use moves::MoveArgs;
+use standby::PromoteArgs;
 use std::time::Duration;
 
 pub(crate) mod archives;
 pub(crate) mod moves;
 pub(crate) mod progress;
+pub(crate) mod standby;
 pub(crate) mod view;
 
 /// How long `delete` waits for the node, and how often it asks.
@@ -77,6 +79,14 @@ Examples:
 The data is copied while the instance runs. It is only stopped for the rest. After ^C, the move continues."
     )]
     Move(MoveArgs),
+    /// Start an instance from its standby, after the loss of its node
+    #[command(after_help = "\
+Examples:
+  drover volumes promote /shop/db --force         its node is unreachable, and you have made sure that it is off
+  drover volumes promote /shop/queue:2 --dry-run  only show how old the standby of this instance is
+
+What the instance has written since the last round is not in the standby. It stays on the old node, as a superseded copy.")]
+    Promote(PromoteArgs),
     /// Choose which copy of a volume its tasks get; the others stay as superseded
     #[command(after_help = "\
 Examples:
@@ -121,6 +131,7 @@ pub(crate) async fn run(context: &CommandContext, command: VolumesCommand) -> Re
         VolumesCommand::Export(args) => archives::export(context, args).await?,
         VolumesCommand::Import(args) => archives::import(context, args).await?,
         VolumesCommand::Move(args) => moves::run(context, args).await?,
+        VolumesCommand::Promote(args) => standby::promote(context, args).await?,
         VolumesCommand::Adopt { volume } => {
             let reply = context.client.call(routes::AdoptVolume::at(&volume)).await?;
             let VolumeDetail { volume: Volume { reference, directory, node, .. }, superseded, .. } = reply.decode()?;
@@ -176,6 +187,10 @@ async fn delete(context: &CommandContext, texts: &[String], force: bool, yes: bo
     let found = volumes.iter().filter(|volume| volume.state == VolumeState::Found);
     let found: Vec<String> = found.map(|copy| format!("{} may have the newest data of its volume", copy.reference)).collect();
     crate::warning::warn(&context.screen, &found);
+    let standbys = volumes.iter().filter_map(|volume| Some((&volume.reference, volume.standby.as_ref()?.node.as_ref()?)));
+    let standbys: Vec<String> =
+        standbys.map(|(volume, node)| format!("the standby of {volume} on {node} is deleted too")).collect();
+    crate::warning::warn(&context.screen, &standbys);
     context.confirm(&format!("This permanently deletes the data of {}", view::listed(&volumes)), yes)?;
     for volume in &volumes {
         // By its id: the instance may have got a new volume of that name.

@@ -57,6 +57,7 @@ mod secret;
 mod services;
 mod session;
 mod settings;
+mod standby;
 mod task;
 mod timeline;
 mod traffic;
@@ -126,6 +127,7 @@ pub use services::{
 };
 pub use session::{LinkRequest, LinkToken, LinkUse, SessionLink, SignIn, SignedIn};
 pub use settings::{Setting, Settings, SettingsRequest};
+pub use standby::{Promotion, StandbyStatus, VolumeStandby};
 pub use task::{
     ExitStatus, Stopped, Task, TaskDetail, TaskHealth, TaskProcess, TaskState, TaskUnit, TaskVolume, Tasks, health_cause,
 };

@@ -517,6 +517,10 @@ table! {
         MoveVolume POST "/drover/v1/volumes/{id}/move" WriteApps, (id) d::MoveRequest => d::Volumes { statuses: &[202], is_body_optional: true };
         /// Makes a copy the volume of its name, and restarts its tasks; or keeps a volume in spite of found copies. The others are superseded.
         AdoptVolume POST "/drover/v1/volumes/{id}/adopt" WriteApps, (id) () => d::VolumeDetail;
+        /// Starts the instance of a volume from its standby. Its former volumes become superseded copies.
+        PromoteStandby POST "/drover/v1/volumes/{id}/promote" WriteApps, (id) () => d::Promotion { query: &[
+            one("force", Flag, "Vouches that the old instance writes no more, although its node is unreachable."), DRY_RUN,
+        ] };
         /// Cancels the move or import of a volume.
         CancelMove DELETE "/drover/v1/volumes/{id}/move" WriteApps, (id) () => d::VolumeDetail;
         /// The content of a volume as a tar archive, for callers that may write its owner. `Drover-Consistency` says how consistent it is.

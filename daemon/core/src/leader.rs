@@ -79,6 +79,7 @@ pub mod resizes;
 pub mod session;
 mod silences;
 mod spreading;
+pub mod standbys;
 mod subnets;
 mod timers;
 pub mod upgrades;

@@ -100,10 +100,12 @@ drover_telemetry::instruments! {
     APP_MEMORY: ComputedMetric<1> = ComputedMetric::gauge("drover_master_app_memory_bytes", &["name"], "Memory that all tasks of the app use, including the page cache.");
     VOLUME_USED: ComputedMetric<1> = ComputedMetric::gauge("drover_master_volume_used_bytes", &["name"], "The space that the volume uses on the disk of its node.");
     VOLUME_SIZE: ComputedMetric<1> = ComputedMetric::gauge("drover_master_volume_size_bytes", &["name"], "The size of the volume, if it has one.");
+    STANDBY_DATA: ComputedMetric<1> = ComputedMetric::gauge("drover_master_standby_data_timestamp_seconds", &["name"], "The moment of the data in the standby of the instance; 0 without a whole round.");
+    STANDBY_MISSED: ComputedMetric<1> = ComputedMetric::gauge("drover_master_standby_missed_rounds", &["name"], "The rounds that the standby of the instance has missed since its last whole one.");
     BACKUP_LAST_SUCCESS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_backup_last_success_timestamp_seconds", &["name"], "The time of the newest backup of the instance, or of @masters; 0 without one. Only with a destination.");
     BACKUP_SIZE: ComputedMetric<1> = ComputedMetric::gauge("drover_master_backup_size_bytes", &["name"], "The size of the newest backup of the instance, or of @masters, before deduplication and compression.");
     PROBLEMS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_problems", &["code"], "The problems in drover status, by their code.");
-    LEFT_OUT: ComputedMetric<2> = ComputedMetric::gauge("drover_master_names_left_out", &["kind", "state"], "Jobs, apps, volumes and backups without series because of [master.limits] named_metrics, by state: trouble, other.");
+    LEFT_OUT: ComputedMetric<2> = ComputedMetric::gauge("drover_master_names_left_out", &["kind", "state"], "Jobs, apps, volumes, backups and standbys without series because of [master.limits] named_metrics, by state: trouble, other.");
 }
 
 /// Records a request and its response.

@@ -27,6 +27,7 @@ mod roles;
 pub(crate) mod rotation;
 mod routing_errors;
 pub(crate) mod spread_warnings;
+pub(crate) mod standbys;
 mod status;
 mod tasks;
 mod unmatched;

@@ -9,4 +9,5 @@ mod problem_notices;
 pub(crate) mod proposals;
 pub(crate) mod rotation;
 pub(crate) mod runner;
+pub(crate) mod standbys;
 pub(crate) mod volume_transfers;

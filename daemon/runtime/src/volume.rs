@@ -146,7 +146,13 @@ fn create(volume: &PlannedVolume) -> anyhow::Result<()> {
     // It may be a file system that an operator has mounted.
     fs::set_permissions(parent, std::os::unix::fs::PermissionsExt::from_mode(0o700))?;
     let old = fs::read(beside(directory, ".json")).ok().and_then(|old| serde_json::from_slice::<VolumeRecord>(&old).ok());
-    let is_current = old.as_ref().is_some_and(|old| *old == volume.record || !volume.is_own);
+    let was_standby = old.as_ref().is_some_and(|old| old.standby.is_some());
+    if was_standby {
+        // Even on a full disk: restored masters must not take what the task writes for an old copy.
+        fs::remove_file(beside(directory, ".json"))?;
+        fs::File::open(parent)?.sync_all()?;
+    }
+    let is_current = !was_standby && old.as_ref().is_some_and(|old| *old == volume.record || !volume.is_own);
     let old = old.filter(|_| !is_current);
     for path in old.iter().flat_map(|old| &old.files).filter(|path| !volume.record.files.contains(path)) {
         if let Err(error) = leftovers::remove(directory, Path::new(path)) {
@@ -250,6 +256,7 @@ mod tests {
             group: "/".into(),
             size_bytes: None,
             files: Vec::new(),
+            standby: None,
         };
         let directory = node.join("volumes").join(id).to_str().unwrap().to_owned();
         PlannedVolume {

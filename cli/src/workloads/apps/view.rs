@@ -110,6 +110,7 @@ pub(super) fn page(
     for (label, text) in crate::workloads::attached::lines(app) {
         list.line(label, text);
     }
+    list.line("Standby", crate::workloads::volumes::standby::policy(&app["standby"]));
     list.line("Labels", pairs("labels"));
     let constraints = app["constraints"].as_array().into_iter().flatten();
     let constraints =

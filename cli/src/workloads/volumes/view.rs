@@ -1,5 +1,6 @@
 //! Volumes as text.
 
+use super::standby;
 use crate::screen::{KeyValueList, StatusDot, Style, Table};
 use crate::text;
 use drover_api::drover::{Volume, VolumeState, VolumeTransfer};
@@ -13,6 +14,8 @@ pub(super) fn table(volumes: &[Volume], wide: bool, now: Timestamp) -> Table {
     let mut headings = vec!["VOLUME", "STATE", "NODE", "USED", "SIZE", "CREATED"];
     let has_copies = volumes.iter().any(|volume| volume.state.is_copy());
     headings.extend(has_copies.then_some("WRITTEN"));
+    let has_standbys = volumes.iter().any(|volume| volume.standby.is_some());
+    headings.extend(has_standbys.then_some("STANDBY"));
     if wide {
         headings.extend(["TASKS", "DIRECTORY", "VERSION"]);
     }
@@ -22,6 +25,7 @@ pub(super) fn table(volumes: &[Volume], wide: bool, now: Timestamp) -> Table {
         let created = text::relative(volume.created_at, now);
         let mut cells = vec![volume.reference.clone(), label(volume), volume.node.clone(), used, size, created];
         cells.extend(has_copies.then(|| written(volume, now)));
+        cells.extend(has_standbys.then(|| volume.standby.as_ref().map(|it| standby::brief(it, now)).unwrap_or_default()));
         if wide {
             cells.extend([volume.tasks.join(" "), volume.directory.clone(), version(volume)]);
         }
@@ -51,6 +55,10 @@ pub(super) fn page(volume: &Volume, style: Style, now: Timestamp) -> String {
     let progress = |transfer: &VolumeTransfer| format!("{}, since {}", step(transfer), text::relative(transfer.since, now));
     list.line("Progress", volume.transfer.as_ref().map(progress).unwrap_or_default());
     list.line("Error", volume.last_error.clone().unwrap_or_default());
+    if let Some(it) = &volume.standby {
+        let error = it.error.iter().map(|error| format!("\nthe last round has failed: {error}"));
+        list.line("Standby", [standby::brief(it, now)].into_iter().chain(error).collect::<String>());
+    }
     list.line("Way out", volume.way_out.clone().unwrap_or_default());
     list.line("Tasks", volume.tasks.join("\n"));
     list.line("Created", text::relative(volume.created_at, now));

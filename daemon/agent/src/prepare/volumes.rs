@@ -222,6 +222,7 @@ impl Volumes {
             VolumeFilesQuery::Compare { wanted, assumed, is_shared } => {
                 read(&|volume| Ok(NodeReply::FileComparison(volume.compare(&wanted, assumed.clone(), is_shared))))
             }
+            VolumeFilesQuery::IsEmpty => read(&|volume| Ok(NodeReply::IsEmpty { is_empty: volume.is_empty()? })),
             VolumeFilesQuery::OnlyFile => read(&|volume| Ok(NodeReply::OnlyFile { name: volume.only_file()? })),
             VolumeFilesQuery::Record { mark, files, wanted } => {
                 let copied = CopiedFiles { mark, files, only_for: Some(wanted) };

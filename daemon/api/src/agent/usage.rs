@@ -290,6 +290,12 @@ pub enum NodeReply {
         /// `None` unless the volume has exactly one entry, which is a regular file.
         name: Option<String>,
     },
+    /// Whether a volume has no entry.
+    IsEmpty {
+        /// The result.
+        #[serde(rename = "isEmpty")]
+        is_empty: bool,
+    },
     /// How far the upgrade of the machine is.
     Upgrade {
         /// The report.

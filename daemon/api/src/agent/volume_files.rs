@@ -28,6 +28,8 @@ pub enum VolumeFilesQuery {
     },
     /// The name of its only entry, if that is a file.
     OnlyFile,
+    /// Whether it has no entry.
+    IsEmpty,
 }
 
 /// What a start would do with the files of a volume.

@@ -49,6 +49,9 @@ pub struct Status {
     /// The backups; missing if the cluster has neither a destination nor volumes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backups: Option<super::BackupStatus>,
+    /// The standbys; missing if no instance is to have one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standbys: Option<super::StandbyStatus>,
     /// The problems of the cluster, the most harmful first.
     #[serde(default)]
     pub warnings: Vec<Warning>,

@@ -1,6 +1,6 @@
 //! What the loss of a node would cost.
 
-use super::{ApiVersion, Time, is_zero};
+use super::{ApiVersion, Time, VolumeStandby, is_zero};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -85,7 +85,7 @@ pub struct LostApp {
     pub failing: u32,
     /// Number of replacements by the name of their node.
     pub moves: BTreeMap<String, u32>,
-    /// How long its `unreachableStrategy` delays these, in milliseconds.
+    /// How long its `unreachableStrategy` or its `standby.failover` delays these, in milliseconds.
     pub delay_ms: u64,
     /// Number of instances that wait for their data on the node.
     pub waiting: u32,
@@ -119,6 +119,12 @@ pub struct LostVolume {
     /// The moment of its newest backup. Left out if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backed_up_at: Option<Time>,
+    /// Its standby, if that has a whole round.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<VolumeStandby>,
+    /// Whether the leader promotes that without a command.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fails_over: bool,
 }
 
 impl Remaining {

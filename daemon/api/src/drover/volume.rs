@@ -1,6 +1,6 @@
 //! The volumes of apps and jobs.
 
-use super::{ApiVersion, ListCounts, Time};
+use super::{ApiVersion, ListCounts, Time, VolumeStandby};
 use serde::{Deserialize, Serialize};
 
 /// Media type of an export and an import.
@@ -104,6 +104,9 @@ pub struct Volume {
     /// The version of its app that was last launched with this data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<Time>,
+    /// The standby of its instance, if that has one or is to have one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<VolumeStandby>,
     /// The move or import in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transfer: Option<VolumeTransfer>,

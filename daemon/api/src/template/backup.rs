@@ -182,7 +182,12 @@ fn calendar(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Schedul
 }
 
 /// A text with a unit, or a number of seconds.
-fn duration(at: &JsonField<'_>, range: RangeInclusive<Millis>, rule: &str, errors: &mut ValidationErrors) -> Option<Millis> {
+pub(crate) fn duration(
+    at: &JsonField<'_>,
+    range: RangeInclusive<Millis>,
+    rule: &str,
+    errors: &mut ValidationErrors,
+) -> Option<Millis> {
     let of_number = || std::time::Duration::try_from_secs_f64(at.as_number()?).ok();
     let span = at.value.as_str().and_then(units::duration).or_else(of_number);
     let span = span.and_then(|span| span.as_millis().try_into().ok()).map(Millis).filter(|span| range.contains(span));

@@ -9,6 +9,7 @@ use super::rollout::RolloutView;
 use super::routes::RouteView;
 use super::secrets::{self, SourceView};
 use super::sidecars::SidecarsView;
+use super::standby::StandbyView;
 use super::task::Task;
 use super::{Decimal, Time};
 use crate::drover::RolloutStatus;
@@ -175,6 +176,9 @@ struct Definition<'a> {
     /// An extension of drover: how its volumes are backed up.
     #[serde(skip_serializing_if = "Option::is_none")]
     backup: Option<BackupView<'a>>,
+    /// An extension of drover: the copy of its volumes that another node keeps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    standby: Option<StandbyView>,
     cpus: Decimal,
     mem: Decimal,
     disk: Decimal,
@@ -306,6 +310,7 @@ impl<'a> Definition<'a> {
             port_variables: app.omits_port_variables.then_some(false),
             restart: Some(app.backoff.restart()).filter(|restart| restart != "always"),
             backup: BackupView::of(&app.backup),
+            standby: app.standby.map(StandbyView::of),
             cpus: Decimal::milli(app.resources.cpus_milli),
             mem: Decimal::mebibytes(app.resources.mem_bytes),
             disk: Decimal::mebibytes(app.resources.disk_bytes),

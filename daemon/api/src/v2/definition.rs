@@ -4,7 +4,8 @@
 use super::error::{Error, ValidationErrors};
 use super::network::{self, NetworkMembers};
 use super::{
-    checks, container, every_node, external, fields, own_defaults, persistent, rollout, routes, secrets, sidecars, status_check,
+    checks, container, every_node, external, fields, own_defaults, persistent, rollout, routes, secrets, sidecars, standby,
+    status_check,
 };
 use crate::field::Read::{Any, Joint};
 use crate::field::{self, Field};
@@ -315,6 +316,8 @@ pub(crate) const FIELDS: &[Field<App>] = &[
         Any(|at, app, errors| app.before_deploy = one_off::read(at, errors).map(Box::new))),
     ("backup", backup::schema, backup::DESCRIPTION,
         Any(|at, app, errors| app.backup = backup::read(at, errors).into())),
+    ("standby", standby::schema, "Keeps a copy of the volumes of each instance on another node, from which the instance can start if its node is lost. Both nodes need reflinks.",
+        Any(|at, app, errors| app.standby = standby::read(at, errors).filter(|_| is_supported(at, Feature::Standbys, errors)))),
     ("rollout", rollout::schema, "How a new version is tried out with canaries, and when its rollout counts as failed.",
         Any(|at, app, errors| set(&mut app.rollout, rollout::read(at, errors)))),
     ("upgradeStrategy", fields::upgrade_schema, "How many instances run during a change of version.",
@@ -496,6 +499,7 @@ impl AppMembers {
         rollout::check(&app, path, errors);
         check_volumes(&app, self.has_residency, path, errors);
         backup::check(&app.backup, &app.options, path, errors);
+        standby::check(&app, path, errors);
         checks::resolve_ports(&mut app, path, errors);
         routes::check(&app, path, errors);
         sidecars::check(&app, path, errors);

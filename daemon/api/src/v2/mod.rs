@@ -21,6 +21,7 @@ pub(crate) mod route_options;
 mod routes;
 mod secrets;
 pub(crate) mod sidecars;
+mod standby;
 mod status_check;
 
 pub mod app;

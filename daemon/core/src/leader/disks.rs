@@ -14,10 +14,10 @@ pub struct Disks {
 }
 
 impl Disks {
-    /// The disk space that copies take on each agent, in bytes: their `size`, or what they use if that is more. No task has allocated it.
+    /// The disk space that copies and standbys take on each agent, in bytes: their `size`, or what they use if that is more. No task has allocated it.
     pub fn copies_by_agent<'a>(&self, state: &'a ClusterState) -> BTreeMap<&'a AgentId, u64> {
         let mut all = BTreeMap::new();
-        for copy in state.copies.all() {
+        for copy in state.copies.all().chain(state.standby_directories()) {
             let bytes: &mut u64 = all.entry(&copy.agent).or_default();
             *bytes = bytes.saturating_add(copy.size.max(self.copies.get(&copy.id).copied()).unwrap_or(0));
         }

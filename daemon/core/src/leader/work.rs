@@ -11,6 +11,7 @@
 
 use super::certificate_orders::{self, Hosts, Planner};
 use super::edges::Edges;
+use super::standbys::{self, Fetch};
 use crate::decide::backup_queue::{Request, Turns, Wait};
 use crate::decide::transfers::{self, Need};
 use crate::model::cluster::agent::Agent;
@@ -18,6 +19,8 @@ use crate::model::cluster::certificate::AcmeSettings;
 use crate::model::cluster::feature::Feature;
 use crate::model::ids::{AgentId, SecretKeyId, VolumeId};
 use crate::model::time::Timestamp;
+use crate::model::volumes::standby::StandbyId;
+use crate::model::volumes::volume_change::VolumeChange;
 use crate::state::{ClusterState, Command};
 use std::collections::BTreeSet;
 
@@ -31,6 +34,10 @@ pub enum Work {
     Move(String),
     /// Read the backups of the transfer with this id, and then stop the tasks of its volumes.
     Restore(String),
+    /// Begin the next round of a standby unless one is in progress, and copy the volumes.
+    Round(StandbyId),
+    /// Let the node of a standby fetch the image or the programs of its instance, and keep them there.
+    FetchForStandby(Fetch),
     /// Have an agent delete a discarded directory.
     DeleteDirectory(VolumeId),
     /// Make, check or delete backups.
@@ -59,7 +66,7 @@ pub struct Observations<'a> {
     pub queue: &'a [Request],
     /// Whether this leader has a node write a directory.
     pub is_being_written: &'a dyn Fn(&VolumeId) -> bool,
-    /// Finding the backups that are due takes time for each volume, so not every decision does it.
+    /// Finding the backups and the rounds of standbys that are due takes time for each volume, so not every decision does it.
     pub for_backups: Option<ForBackups<'a>>,
     /// The same holds for the certificates.
     pub for_certificates: Option<ForCertificates<'a>>,
@@ -99,10 +106,11 @@ pub struct Wanted {
 /// Decides which work is wanted now. `new_id` returns a new UUID.
 pub fn wanted(state: &ClusterState, seen: &Observations<'_>, now: Timestamp, new_id: &mut dyn FnMut() -> String) -> Wanted {
     // These record a result before they end, and are then no longer due.
-    let runs_to_its_end = |work: &&Work| matches!(work, Work::Backups(_) | Work::Certificate(_));
+    let runs_to_its_end = |work: &&Work| matches!(work, Work::Backups(_) | Work::Round(_) | Work::Certificate(_));
     let mut wanted = Wanted { work: seen.running.iter().filter(runs_to_its_end).cloned().collect(), ..Wanted::default() };
     wanted.add_transfers(state, seen, now);
     wanted.add_backups(state, seen, now, new_id);
+    wanted.add_standbys(state, seen, now);
     if let Some(sweep) = seen.for_certificates.as_ref().filter(|_| !state.backups.is_rehearsal) {
         wanted.add_certificates(state, sweep, now);
     }
@@ -156,6 +164,22 @@ impl Wanted {
         self.work.extend(
             due.map(|(kind, subject)| Work::Backups(Request { id: new_id(), kind, subject, follows_instances: false })),
         );
+    }
+
+    fn add_standbys(&mut self, state: &ClusterState, seen: &Observations<'_>, now: Timestamp) {
+        for standby in state.standbys.values() {
+            if let Some(step) = standbys::step_without_work(state, standby) {
+                let change = Box::new(VolumeChange::ChangeStandby { of: standby.id.clone(), step });
+                self.commands.push(Command::ChangeVolumes { change, at: now });
+            } else if standby.begun.is_some() {
+                self.work.insert(Work::Round(standby.id.clone()));
+            }
+            self.work.extend(standbys::fetch(state, standby).map(Work::FetchForStandby));
+        }
+        let Some(sweep) = &seen.for_backups else { return };
+        let running = self.work.iter().filter_map(|work| if let Work::Round(of) = work { Some(of.clone()) } else { None });
+        let due = standbys::due(state, &running.collect(), sweep.is_connected, now);
+        self.work.extend(due.into_iter().map(Work::Round));
     }
 
     fn add_certificates(&mut self, state: &ClusterState, sweep: &ForCertificates<'_>, now: Timestamp) {

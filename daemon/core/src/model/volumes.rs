@@ -3,6 +3,7 @@
 pub mod backup;
 mod backup_subject;
 pub mod restore;
+pub mod standby;
 pub mod volume;
 pub mod volume_change;
 pub mod volume_copy;

@@ -325,6 +325,10 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
                 VolumeChange::StartImport { volume, .. }
                 | VolumeChange::StartRestore { volume, .. }
                 | VolumeChange::Adopt { volume } => find(volume).map_or(vec![Object::Cluster], imported),
+                VolumeChange::Promote(promotion) => {
+                    let mut volumes = state.volumes_of_instance(&promotion.of.owner(), promotion.of.instance);
+                    volumes.next().map_or(vec![Object::Cluster], imported)
+                }
                 VolumeChange::StartMove { volumes, .. } | VolumeChange::Reattach { volumes, .. } => {
                     volumes.iter().map(of).collect_vec()
                 }
@@ -334,6 +338,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
                 }
                 VolumeChange::RecordListing { .. }
                 | VolumeChange::RecordNoListing { .. }
+                | VolumeChange::ChangeStandby { .. }
                 | VolumeChange::ConfirmDeletion { .. }
                 | VolumeChange::StopTasks { .. }
                 | VolumeChange::Switch { .. } => {

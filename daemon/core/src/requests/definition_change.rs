@@ -10,6 +10,7 @@ mod other_writers;
 mod pending;
 mod risks;
 mod shared_ports;
+mod standbys;
 pub mod volumes;
 
 use crate::decide::change::{self, ChangeError, Edit};
@@ -150,6 +151,7 @@ pub fn plan(
     let mut warnings: Vec<String> = request.jobs.iter().flatten().filter_map(ignored_offset).collect_vec();
     warnings.extend(risks::risks(state, &apps.changes, &mut fits));
     warnings.extend(shared_ports::warnings(state, &apps.changes));
+    warnings.extend(standbys::warnings(state, &apps.changes));
     warnings.extend(request.rollbacks.iter().filter_map(|(id, version)| newer_secrets(state, id, *version)));
     warnings.extend(jobs.iter().filter_map(|command| never_due(state, request, command)));
     let ids = request.apps.iter().map(|app| &app.id).chain(request.rollbacks.iter().map(|(id, _)| id)).collect_vec();

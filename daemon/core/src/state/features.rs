@@ -59,6 +59,7 @@ impl Command {
                 used.add_if(changes.iter().any(|change| change.has_custom_resources()), Feature::CustomResources);
             }
             Self::ChangeVolumes { change, .. } => used.add(match &**change {
+                VolumeChange::ChangeStandby { .. } | VolumeChange::Promote(_) => Feature::Standbys,
                 VolumeChange::RecordListing { copies, .. } if copies.iter().any(|copy| copy.version.is_some()) => {
                     Feature::DataVersions
                 }
@@ -110,6 +111,7 @@ impl Command {
                     used.add_if(app.omits_port_variables, Feature::OmittedVariables);
                     used.add_if(app.has_stable_address || !app.aliases.is_empty(), Feature::AppAddresses);
                     used.add_if(!crate::is_default(&app.backup), Feature::Backups);
+                    used.add_if(app.standby.is_some(), Feature::Standbys);
                     used.add_if(app.pod.is_some(), Feature::Pods);
                     used.add_if(!crate::is_default(&app.notify), Feature::Notifiers);
                     used.add_if(!crate::is_default(&app.secret_notation), Feature::Secrets);

@@ -37,7 +37,7 @@ pub use replaced::Replaced;
 pub use size_limit::StateSize;
 pub use version::{ClusterVersion, STATE_VERSION, TooNew, check_supported, play_next_release, supported_version};
 pub use volumes::seats::Seats;
-pub use volumes::volume_sites::{Restorable, VolumeSite, VolumeWait};
+pub use volumes::volume_sites::{Promotable, Restorable, VolumeSite, VolumeWait};
 
 use crate::model::apps::app::{App, Failures};
 use crate::model::apps::deployment::Deployment;
@@ -76,6 +76,7 @@ use crate::model::tasks::resources::Pools;
 use crate::model::tasks::task::{Task, TaskFailure};
 use crate::model::time::Timestamp;
 use crate::model::volumes::backup::Backups;
+use crate::model::volumes::standby::Standby;
 use crate::model::volumes::volume::Volume;
 use crate::model::volumes::volume_copy::Copies;
 use imbl::OrdSet;
@@ -217,6 +218,9 @@ pub struct ClusterState {
     /// The directories that no volume has, and that stay until an operator deletes them.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub copies: Copies,
+    /// The standbys of instances, by their [ids](crate::model::volumes::standby::StandbyId) as text.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub standbys: Table<String, Standby>,
     /// Where backups go, and which there are.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub backups: Backups,
@@ -385,6 +389,7 @@ impl ClusterState {
         }
         self.update_coverage(&events.events);
         self.update_app_addresses(&events.events);
+        self.update_standbys(&events.events);
         self.drop_slots_of_rehearsal(&events.events);
         self.remove_excess_versions();
         self.remove_unnamed_contents();

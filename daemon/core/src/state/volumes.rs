@@ -4,6 +4,8 @@ pub(super) mod backups;
 pub(super) mod data_nodes;
 pub(super) mod moves;
 pub(super) mod seats;
+pub(super) mod standby_listings;
+pub(super) mod standbys;
 pub(super) mod volume_changes;
 pub(super) mod volume_copies;
 pub(super) mod volume_sites;

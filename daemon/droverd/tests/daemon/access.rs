@@ -262,6 +262,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("DELETE /drover/v1/volumes/*", " dra"),
     ("POST /drover/v1/volumes/*/move", " dra"),
     ("POST /drover/v1/volumes/*/adopt", " dra"),
+    ("POST /drover/v1/volumes/*/promote", " dra"),
     ("DELETE /drover/v1/volumes/*/move", " dra"),
     ("GET /drover/v1/volumes/*/export", " dra"),
     ("GET /drover/v1/volumes/*/only-file", " dra"),

@@ -23,6 +23,7 @@ use drover_core::model::cluster::network::Subnet;
 use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::tasks::task::TaskState;
 use drover_core::model::time::Millis;
+use drover_core::model::volumes::volume_copy::Directory;
 use drover_core::state::{ClusterState, Command};
 use drover_pki::own_agent::{is_agent_of, is_heir_of_edge};
 use drover_transport::batch::{LineProgress, Lines, TooLong, interruptible, write_line};
@@ -650,13 +651,9 @@ impl Session {
         } else {
             messages.into_iter().try_for_each(|message| self.send_message(message))?;
         }
-        if is_hello && let Some(change) = self.consensus.read(|state| state.plan_listing(self.logic.agent(), listed.as_deref()))
-        {
-            let command = Command::ChangeVolumes { change: Box::new(change), at: clock::now() };
-            // The next session lists them again.
-            if self.propose(vec![command]).await.contains(&false) {
-                return Err(session::SessionError::NotLeader.into());
-            }
+        // The next session lists them again.
+        if is_hello && !self.record_directories(listed.as_deref()).await {
+            return Err(session::SessionError::NotLeader.into());
         }
         self.admit_edge_of_master().await;
         if let ServiceFeed::None = self.services {
@@ -668,6 +665,23 @@ impl Session {
             };
         }
         Ok(())
+    }
+
+    /// Records the directories of volumes that the masters do not know. Returns whether that has succeeded.
+    async fn record_directories(&self, listed: Option<&[Directory]>) -> bool {
+        let agent = self.logic.agent();
+        let changes = self.consensus.read(|state| {
+            let mut changes = state.plan_found_rounds(agent, listed.unwrap_or_default());
+            changes.extend(state.plan_listing(agent, listed));
+            changes
+        });
+        for change in changes {
+            let command = Command::ChangeVolumes { change: Box::new(change), at: clock::now() };
+            if self.propose(vec![command]).await.contains(&false) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Adopts the instances that are newer than the backup of the masters. The assignment stops those for which that fails.

@@ -64,7 +64,8 @@ impl UsageOfNodes {
     pub(crate) fn disks(&self, state: &ClusterState, limit: u64) -> Disks {
         let is_full = |condition: &NodeCondition| condition.file_systems.iter().any(|disk| percent_of(disk) >= limit);
         let full = self.0.iter().filter(|(_, node)| node.condition.as_ref().is_some_and(is_full)).map(|(id, _)| id.clone());
-        let copies = state.copies.all().filter_map(|copy| Some((copy.id.clone(), self.of_volume(copy)?.used_bytes)));
+        let copies = state.copies.all().chain(state.standby_directories());
+        let copies = copies.filter_map(|copy| Some((copy.id.clone(), self.of_volume(copy)?.used_bytes)));
         Disks { full: full.collect(), copies: copies.collect() }
     }
 }

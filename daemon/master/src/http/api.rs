@@ -22,6 +22,7 @@ use crate::work::backups::Backups;
 use crate::work::delivery::Deliveries;
 use crate::work::node_upgrades::NodeUpgrades;
 use crate::work::rotation::Rotations;
+use crate::work::standbys::Standbys;
 use crate::work::volume_transfers::VolumeTransfers;
 use drover_consensus::Consensus;
 use drover_core::leader::LaunchQueue;
@@ -61,6 +62,7 @@ pub(crate) struct Api {
     pub(crate) frameworks: Arc<Frameworks>,
     pub(crate) volume_transfers: Arc<VolumeTransfers>,
     pub(crate) backups: Arc<Backups>,
+    pub(crate) standbys: Arc<Standbys>,
     pub(crate) rotations: Arc<Rotations>,
     pub(crate) node_upgrades: Arc<NodeUpgrades>,
     pub(crate) launch_queue: watch::Receiver<LaunchQueue>,
@@ -187,6 +189,7 @@ impl Api {
             token_lookups: Semaphore::new(TOKEN_LOOKUPS_MAX),
             frameworks: Arc::new(Frameworks::new(limits.frameworks)),
             node_upgrades: Arc::new(NodeUpgrades::new(consensus.clone(), Arc::clone(&agents), config.election_timeout)),
+            standbys: Arc::new(Standbys::new(consensus.clone(), Arc::clone(&agents), Arc::clone(&volume_transfers))),
             volume_transfers,
             backups,
             consensus,

@@ -71,8 +71,22 @@ pub(super) fn observe(
             samples.put(&metrics::VOLUME_SIZE, [name.as_str()], size as f64);
         }
     }
+    if !state.standbys.is_empty() {
+        observe_standbys(samples, state, max, now);
+    }
     if state.backups.destination.is_some() {
         observe_backups(samples, state, max);
+    }
+}
+
+fn observe_standbys(samples: &mut Samples, state: &ClusterState, max: usize, now: Timestamp) {
+    let standbys = state.standbys.iter().map(|(name, standby)| {
+        let missed = state.standby_policy(&standby.id).map_or(0, |policy| standby.missed_rounds(policy, now));
+        (if missed > 0 { Rank::InTrouble } else { Rank::Working }, (name, standby, missed))
+    });
+    for (name, standby, missed) in choose(samples, "standby", standbys, max) {
+        samples.put(&metrics::STANDBY_DATA, [name.as_str()], standby.whole.as_ref().map_or(0.0, |round| seconds(round.at)));
+        samples.put(&metrics::STANDBY_MISSED, [name.as_str()], missed as f64);
     }
 }
 

@@ -19,7 +19,9 @@ pub(crate) const VOLUME_WAY_OUT: &str = "It waits for that node. `drover volumes
 pub(crate) fn way_out_of(wait: &VolumeWait) -> Option<String> {
     let age = wait.last_backup_at().map(|at| words::span(crate::clock::now().since(at)));
     let age = age.map(|age| format!(" The last backup that the masters know is {age} old."));
-    wait.way_out().map(|way_out| words::sentence(&way_out) + &age.unwrap_or_default())
+    let standby =
+        wait.standby().map(|it| format!(" The data of the standby is {} old.", words::span(crate::clock::now().since(it.at))));
+    wait.way_out().map(|way_out| words::sentence(&way_out) + &standby.unwrap_or_default() + &age.unwrap_or_default())
 }
 
 /// The best node for a queued launch, and a reason why it does not match.

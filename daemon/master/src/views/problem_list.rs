@@ -52,6 +52,8 @@ kinds! {
     BackupFailed "backup_failed" IfItLasts,
     BackupLate "backup_late" Immediately,
     BackupDisturbed "backup_disturbed" Immediately,
+    StandbyLate "standby_late" Immediately,
+    StandbyUnfit "standby_unfit" IfItLasts,
     CertificateExpiring "certificate_expiring" Never,
     CertificateNeeded "certificate_needed" IfItLasts,
     JobFailed "job_failed" Never,

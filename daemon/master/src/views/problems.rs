@@ -5,7 +5,7 @@ use super::job_states::JobStates;
 use super::problem_list::{Kind, Problems};
 use super::{backups, certificates, grants, job_warnings, key_warnings, masters, network, notifier_warnings};
 use super::{operator_warnings, reserve_warnings, rotation, spread_warnings, usage_warnings, volume_warnings, warnings};
-use super::{unmatched, waits};
+use super::{standbys, unmatched, waits};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::task_index::TaskIndex;
@@ -71,6 +71,7 @@ pub(super) fn add_of_leader(api: &Api, state: &ClusterState, now: Timestamp, pro
     reserve_warnings::add(state, &members, &api.agents.usage(), problems);
     network::add(state, &api.config.network, problems);
     backups::add_problems(api, state, now, problems);
+    standbys::add_problems(state, &|of, agent| api.standbys.failed_fetch(of, agent), now, problems);
     certificates::add(api, state, now, problems);
     rotation::add_problems(api, state, problems);
     problems.add(Kind::KeyMissing, key_warnings::of_masters(api), Some);

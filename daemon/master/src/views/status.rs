@@ -3,7 +3,7 @@
 use super::app_states::AppRow;
 use super::problem_list::Problems;
 use super::problems::{self, Survey};
-use super::{backups, masters, nodes};
+use super::{backups, masters, nodes, standbys};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::drover::schedule::in_words;
@@ -75,6 +75,7 @@ pub(super) fn summary(
         jobs: job_counts(state, &jobs),
         apps: app_counts(state, apps),
         tasks: task_counts(state, index),
+        standbys: standbys::status(state, now),
         warnings: found.to_api(),
         more_warnings: found.left_out(),
         ..Status::default()

@@ -115,6 +115,11 @@ async fn carry_out(api: Arc<Api>, work: Work, leading_since: Instant) {
     match work {
         Work::Move(transfer) => api.volume_transfers.move_volumes(transfer).await,
         Work::Restore(transfer) => api.backups.restore(transfer).await,
+        Work::Round(of) => {
+            let disks = api.launch_queue.borrow().disks();
+            api.standbys.run_round(of, disks).await;
+        }
+        Work::FetchForStandby(fetch) => api.standbys.keep_fetched(fetch).await,
         Work::DeleteDirectory(directory) => api.volume_transfers.delete_directory(directory).await,
         Work::Backups(request) => api.backups.carry_out(request).await,
         Work::WatchDestination(_) => api.backups.watch_destination().await,

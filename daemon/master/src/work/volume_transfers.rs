@@ -310,6 +310,13 @@ pub(crate) fn place_of(volume: &Volume) -> Place {
 /// Where a transfer writes it.
 pub(crate) fn place_of_copy(volume: &Volume, transfer: &Transfer) -> Place {
     let (id, group) = (transfer.copy_of(&volume.id), volume.owner.group().to_string());
-    let record = VolumeRecord { id: id.clone(), volume: volume.to_string(), group, size_bytes: volume.size, files: Vec::new() };
+    let record = VolumeRecord {
+        id: id.clone(),
+        volume: volume.to_string(),
+        group,
+        size_bytes: volume.size,
+        files: Vec::new(),
+        standby: None,
+    };
     Place { agent: transfer.to.clone(), host: transfer.host.clone(), volume: id, record: Some(Box::new(record)) }
 }

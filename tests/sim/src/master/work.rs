@@ -1,5 +1,5 @@
 //! The runner of a simulated leader. drover decides which work is wanted; the tasks, the nodes' part and the destination are models. It only
-//! runs in clusters with a destination of backups. In the others, clients make the steps of moves.
+//! runs in clusters with a destination of backups or with standbys. In the others, clients make the steps of moves.
 
 use super::{Proposer, Runner, Task};
 use crate::agent::agent_id;
@@ -9,11 +9,14 @@ use crate::{Mutant, keys};
 use drover_core::decide::backup_queue::Request;
 use drover_core::decide::backups::{Kind, expired, has_present_keys, node_of};
 use drover_core::decide::transfers::{have_tasks_stopped, may_stop_tasks};
+use drover_core::leader::disks::Disks;
+use drover_core::leader::standbys::{self, Measured};
 use drover_core::leader::work::{ForBackups, Observations, Work, wanted};
 use drover_core::model::cluster::rotation::KeyChange;
 use drover_core::model::ids::{AgentId, SecretKeyId};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::model::volumes::backup::{BackupChange, BackupFailure, BackupRecord, BackupSubject, Generation, Keep};
+use drover_core::model::volumes::standby::StandbyId;
 use drover_core::model::volumes::volume_change::VolumeChange;
 use drover_core::state::{ClusterState, Command};
 use std::collections::BTreeSet;
@@ -26,6 +29,9 @@ const PAUSE: Ms = 400;
 const COPY: Ms = 2_000;
 const SAVE: Ms = 1_500;
 const READ: Ms = 6_000;
+
+/// How long a round of a standby takes.
+const ROUND: Ms = 1_000;
 
 /// An agent counts as connected for this time after its last message.
 const CONTACT: Duration = Duration::from_secs(5);
@@ -68,7 +74,7 @@ impl World {
             proc.runner = Runner { term: proc.terms, ..Runner::default() };
         }
         let is_proposing = proc.proposals.values().any(|(_, proposer)| matches!(proposer, Proposer::Nobody));
-        if proc.state.backups.destination.is_none() || now < proc.runner.decide_at || is_proposing {
+        if !has_runner(&proc.state) || now < proc.runner.decide_at || is_proposing {
             return;
         }
         let (state, mut runner) = (proc.state.clone(), std::mem::take(&mut proc.runner));
@@ -116,12 +122,13 @@ impl World {
 
     /// The long work that a cluster without faults must finish.
     pub(crate) fn unfinished_work(&self) -> Option<String> {
-        let proc = self.leader().filter(|proc| proc.state.backups.destination.is_some())?;
+        let proc = self.leader().filter(|proc| has_runner(&proc.state))?;
         let (state, is_backup) = (&proc.state, |work: &&Work| matches!(work, Work::Backups(_)));
         let of_backups = proc.runner.tasks.keys().find(is_backup).map(|work| format!("{work:?} runs"));
         let of_queue = proc.runner.queue.first().map(|request| format!("{request:?} waits"));
         (state.transfers().next().map(|id| format!("transfer {id} is in progress")))
             .or_else(|| state.discarded.keys().next().map(|id| format!("the directory {id} is not deleted")))
+            .or_else(|| state.standbys.values().find_map(|it| Some(format!("round {} is in progress", it.begun.as_ref()?.id))))
             .or_else(|| state.rotation.is_due.then(|| "the keys are not replaced".to_owned()))
             .or_else(|| state.values_to_reseal().next().map(|_| "a secret has a former key".to_owned()))
             .or(of_backups.filter(|_| self.is_cleaning_up()))
@@ -142,6 +149,7 @@ impl World {
                 (age >= COPY && may_stop_tasks(state, id) && state.check_volume_change(&stop).is_ok()).then_some(stop)
             }
             Work::Restore(id) => self.read_backups(state, id, connected),
+            Work::Round(of) => return self.run_round(of, age, state, connected, at),
             Work::DeleteDirectory(id) => {
                 self.check(self.reference.volumes.only_unused_directories_are_deleted(id));
                 Some(VolumeChange::ConfirmDeletion { volume: id.clone() })
@@ -153,9 +161,40 @@ impl World {
                 return Next::Finish(Some(keys::rotate(state, true, at, self.ids)));
             }
             Work::Reseal(key) => return reseal(state, key, at),
-            Work::WatchDestination(_) | Work::Certificate(_) | Work::UpgradeNodes | Work::Deliver | Work::WatchProblems => None,
+            Work::FetchForStandby(_)
+            | Work::WatchDestination(_)
+            | Work::Certificate(_)
+            | Work::UpgradeNodes
+            | Work::Deliver
+            | Work::WatchProblems => None,
         };
         change.map_or(Next::Wait, |change| Next::Propose(Command::ChangeVolumes { change: Box::new(change), at }))
+    }
+
+    /// Begins a round, and completes it when both nodes are connected. Its data is that of its start.
+    fn run_round(
+        &mut self,
+        of: &StandbyId,
+        age: Ms,
+        state: &ClusterState,
+        connected: &BTreeSet<AgentId>,
+        at: Timestamp,
+    ) -> Next {
+        let command =
+            |step| Command::ChangeVolumes { change: Box::new(VolumeChange::ChangeStandby { of: of.clone(), step }), at };
+        let Some(round) = state.standby(of).and_then(|standby| standby.begun.as_ref()) else {
+            if age > 0 {
+                return Next::Finish(None);
+            }
+            self.ids += 1;
+            let measured = Measured { disks: &Disks::default(), used: &|_| 0 };
+            return Next::Propose(command(standbys::begin(state, of, &measured, &format!("r{}", self.ids), at)));
+        };
+        let mut nodes = state.volumes_of_round(of).into_iter().map(|volume| &volume.agent).chain([&round.agent]);
+        if age < ROUND || !nodes.all(|agent| connected.contains(agent)) {
+            return Next::Wait;
+        }
+        Next::Finish(Some(command(standbys::conclude(state, of, &round.id, round.at, Vec::new()))))
     }
 
     /// Orders the target of a restore to read the backup. It continues without a leader, and starts again after its agent's restart.
@@ -222,6 +261,10 @@ impl World {
             times.into_iter().rev().filter(|at| !gone.contains(at)).map(|at| Generation { at, bytes: 1 }).collect();
         Next::Saved(at, command(BackupRecord { generations, saved_at: Some(at), failure: None, saved_up_to, ..record }))
     }
+}
+
+fn has_runner(state: &ClusterState) -> bool {
+    state.backups.destination.is_some() || !state.standbys.is_empty() || state.apps.values().any(|it| it.app.standby.is_some())
 }
 
 fn reseal(state: &ClusterState, key: &SecretKeyId, at: Timestamp) -> Next {

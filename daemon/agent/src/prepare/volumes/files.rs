@@ -134,6 +134,10 @@ impl VolumeFiles {
         FileComparison { mark: self.mark(), copied, conflicts: changes.conflicts, is_pending: !changes.contents.is_empty() }
     }
 
+    pub(crate) fn is_empty(&self) -> io::Result<bool> {
+        Ok(list(&self.top)?.next().transpose()?.is_none())
+    }
+
     /// The name of its only entry, if that is a regular file.
     pub(crate) fn only_file(&self) -> io::Result<Option<String>> {
         let entries = list(&self.top)?.take(2).collect::<io::Result<Vec<_>>>()?;

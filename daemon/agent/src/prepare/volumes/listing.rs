@@ -21,8 +21,8 @@ pub(crate) fn list_directories(volumes: &Path) -> io::Result<Vec<Directory>> {
         let created_at = Timestamp(made.unwrap_or_default().as_millis().try_into().unwrap_or_default());
         let record = std::fs::read(volumes.join(format!("{id}.json"))).unwrap_or_default();
         let record = serde_json::from_slice::<VolumeRecord>(&record);
-        let (volume, group) = record.map(|record| (record.volume, record.group)).unwrap_or_default();
-        Some(Directory { id, volume, group, created_at })
+        let (volume, group, standby) = record.map(|record| (record.volume, record.group, record.standby)).unwrap_or_default();
+        Some(Directory { id, volume, group, created_at, standby })
     });
     Ok(directories.take(DIRECTORIES_MAX).collect())
 }

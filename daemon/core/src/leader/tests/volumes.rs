@@ -206,13 +206,16 @@ fn an_instance_waits_for_a_node_that_is_lost_or_removed() {
     let (volume, host) = ("/web:data:0".to_owned(), "b1".to_owned());
     assert_eq!(
         sim.volume_wait("b1"),
-        Some(VolumeWait::Unreachable { volume: volume.clone(), host: host.clone(), backup: None })
+        Some(VolumeWait::Unreachable { volume: volume.clone(), host: host.clone(), backup: None, standby: None })
     );
     assert_eq!(sim.waiting().1[&AgentId::new("a1")], [NoMatchReason::VolumeElsewhere { hosts: host.clone() }]);
 
     sim.apply(Command::RemoveAgent { agent: AgentId::new("b1"), at: sim.now }).result.unwrap();
     sim.pass_with_decisions(3);
-    assert_eq!((sim.volume_wait("a1"), sim.state.tasks.len()), (Some(VolumeWait::Removed { volume, host, backup: None }), 0));
+    assert_eq!(
+        (sim.volume_wait("a1"), sim.state.tasks.len()),
+        (Some(VolumeWait::Removed { volume, host, backup: None, standby: None }), 0)
+    );
 }
 
 #[test]

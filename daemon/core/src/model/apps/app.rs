@@ -15,6 +15,7 @@ use crate::model::tasks::resources::Scalars;
 use crate::model::tasks::task_options::TaskOptions;
 use crate::model::time::{Millis, Timestamp};
 use crate::model::volumes::backup::BackupPolicy;
+use crate::model::volumes::standby::StandbyPolicy;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -272,6 +273,9 @@ pub struct App {
     /// How its volumes are backed up.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub backup: Sparse<BackupPolicy>,
+    /// Whether another node keeps a copy of the volumes of each instance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<StandbyPolicy>,
     /// The host names and paths under which edges serve it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<Route>,
@@ -326,6 +330,7 @@ impl App {
             secret_notation: SecretNotation::default(),
             notify: Notify::default(),
             backup: Sparse::default(),
+            standby: None,
             routes: Vec::new(),
             pod: None,
             version: Timestamp::default(),
@@ -432,6 +437,10 @@ impl App {
         copy.dependencies.clone_from(&self.dependencies);
         copy.notify.clone_from(&self.notify);
         copy.backup.clone_from(&self.backup);
+        // An instance has `failover` as its lease.
+        if copy.standby.and_then(|it| it.failover) == self.standby.and_then(|it| it.failover) {
+            copy.standby = self.standby;
+        }
         copy.routes.clone_from(&self.routes);
         copy.has_stable_address = self.has_stable_address;
         copy.aliases.clone_from(&self.aliases);

@@ -138,6 +138,8 @@ pub enum Feature {
     RemovedDestinations,
     /// Volumes, their copies and their backups record the version of the app that has had their data last.
     DataVersions,
+    /// `standby` of apps, its rounds, and their promotion.
+    Standbys,
     /// The pins of nodes, and the rotation of keys.
     Rotations,
     /// The configurations of machines.
@@ -289,6 +291,7 @@ impl Feature {
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
             ImageArchives => 12,
+            Standbys => 14,
             EmptyVolumes | Spreading | AppPriorities => 14,
             BridgeSizes => 13,
             PendingJobs => 14,

@@ -1,6 +1,7 @@
 //! What operators do with volumes, and the steps of the leader that follow. [`crate::model::volumes::volume_transfer`] has the phases.
 
 use crate::model::ids::{AgentId, TaskId, VolumeId};
+use crate::model::volumes::standby::{Promotion, StandbyId, StandbyStep};
 use crate::model::volumes::volume::{VOLUMES_MAX, Volume};
 use crate::model::volumes::volume_transfer::Transfer;
 use itertools::Itertools;
@@ -35,6 +36,10 @@ pub enum VolumeChange {
     Switch { transfer: String },
     /// Keeps the old directories, and discards the new ones. `why` is the cause.
     Abort { transfer: String, why: String },
+    /// A step of a [standby](crate::model::volumes::standby).
+    ChangeStandby { of: StandbyId, step: StandbyStep },
+    /// Makes the standby of an instance its volumes. The former ones are superseded, and their tasks killed.
+    Promote(Promotion),
     /// An agent has the directories of these [copies](crate::model::volumes::volume_copy), and lacks the `missing` ones.
     RecordListing { agent: AgentId, copies: Vec<Volume>, missing: Vec<VolumeId> },
     /// An awaited agent has connected, and has not listed its directories.
@@ -54,6 +59,7 @@ pub enum VolumeEvent {
     Imported,
     Restoring,
     Restored,
+    Promoted,
     Aborted,
     Deleted,
     Adopted,
@@ -74,6 +80,10 @@ pub enum VolumeConflict {
     Busy { volume: String, phase: String },
     #[error("{host} is not up")]
     TargetLost { host: String },
+    #[error("{volume} is on {host}, which is up")]
+    NodeUp { volume: String, host: String },
+    #[error("{host} has a copy of {volume}, which may be newer than its standby")]
+    InDoubt { volume: String, host: String },
     #[error("{host} has reported no directory of {volume}")]
     NoDirectory { volume: String, host: String },
     #[error("the cluster has {VOLUMES_MAX} volumes, or as many copies, which is the limit")]
@@ -91,6 +101,7 @@ impl VolumeEvent {
             Self::Imported => "imported",
             Self::Restoring => "restoring",
             Self::Restored => "restored",
+            Self::Promoted => "promoted",
             Self::Aborted => "aborted",
             Self::Deleted => "deleted",
             Self::Adopted => "adopted",
@@ -122,6 +133,8 @@ impl fmt::Display for VolumeChange {
             Self::StopTasks { transfer } => write!(f, "transfer {transfer} stops the tasks of its volumes"),
             Self::Switch { transfer } => write!(f, "transfer {transfer} is complete"),
             Self::Abort { transfer, why } => write!(f, "transfer {transfer} is aborted: {why}"),
+            Self::ChangeStandby { of, step } => write!(f, "the standby of {of} {step}"),
+            Self::Promote(Promotion { of, round, .. }) => write!(f, "round {round} of the standby of {of} is promoted"),
             Self::RecordListing { agent, copies, missing } => {
                 write!(f, "agent {agent} has {} copies of volumes, and lacks {} directories", copies.len(), missing.len())
             }

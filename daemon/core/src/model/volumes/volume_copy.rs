@@ -8,6 +8,7 @@
 use crate::model::ids::{AgentId, AppId, GroupId, JobName, VolumeId};
 use crate::model::table::Table;
 use crate::model::time::Timestamp;
+use crate::model::volumes::standby::RoundMark;
 use crate::model::volumes::volume::{Volume, VolumeOwner};
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +46,9 @@ pub struct Directory {
     pub group: String,
     /// When it was made.
     pub created_at: Timestamp,
+    /// Set for that of a standby, from the same record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<RoundMark>,
 }
 
 impl Copies {

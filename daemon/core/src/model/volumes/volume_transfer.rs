@@ -148,4 +148,9 @@ impl VolumeId {
     pub fn stem(&self) -> &str {
         self.as_str().split(SEPARATOR).next().unwrap_or_default()
     }
+
+    /// The id of the transfer or the round that has made the directory.
+    pub(crate) fn transfer(&self) -> Option<&str> {
+        self.as_str().split_once(SEPARATOR).map(|(_, id)| id)
+    }
 }

@@ -15,6 +15,7 @@ use crate::model::cluster::permissions::{is_within, overlaps};
 use crate::model::ids::{TaskId, VolumeId};
 use crate::model::tasks::sandbox::{Manager, OF_DROVER, PropertyError, PropertyValue, plain_path};
 use crate::model::tasks::task::TaskSpec;
+use crate::model::volumes::standby::RoundMark;
 use crate::model::volumes::volume::{VolumeOwner, VolumeRequest};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
@@ -78,6 +79,9 @@ pub struct VolumeRecord {
     /// The paths in it at which the task has an entry of `files`. The next start cleans up those that it no longer has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<String>,
+    /// Set for the directory of a standby, until a task starts with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<RoundMark>,
 }
 
 /// The directory with the volumes of a node.
@@ -142,7 +146,7 @@ pub fn planned_volumes(spec: &TaskSpec, facts: &NodeFacts) -> Vec<PlannedVolume>
         let files = mounted.filter_map(|file| file.path.strip_prefix(&request.path)?.strip_prefix('/'));
         let (group, files) = (owner.group().to_string(), files.map(str::to_owned).collect_vec());
         Some(PlannedVolume {
-            record: VolumeRecord { id: bound.id.clone(), volume, group, size_bytes: request.size, files },
+            record: VolumeRecord { id: bound.id.clone(), volume, group, size_bytes: request.size, files, standby: None },
             directory: volume_path(&facts.data_dir, &bound.id),
             path: request.path.clone(),
             is_own: request.is_own() && spec.owning_sidecar(request).is_none(),

@@ -61,6 +61,8 @@ impl ClusterState {
             self.revoke_node(id, at);
         }
         self.forget_transfers();
+        // The lost masters may have replaced or promoted each round. The listings of the nodes show what is left.
+        self.standbys.clear();
         self.note_restore_of_masters();
         self.forget_present_pins();
         self.app_range.iter_mut().for_each(|range| Arc::make_mut(range).record_recovery());

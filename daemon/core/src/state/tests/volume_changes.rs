@@ -71,7 +71,7 @@ fn cluster() -> ClusterState {
 }
 
 fn directory(id: &str, volume: &str) -> Directory {
-    Directory { id: VolumeId::new(id), volume: volume.into(), group: "/shop".into(), created_at: NOW }
+    Directory { id: VolumeId::new(id), volume: volume.into(), group: "/shop".into(), created_at: NOW, standby: None }
 }
 
 fn command(state: &ClusterState, step: &str) -> Command {

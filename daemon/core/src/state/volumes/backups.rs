@@ -13,6 +13,7 @@ use crate::model::time::{Millis, Timestamp};
 use crate::model::volumes::backup::{BackupChange, BackupPolicy, BackupRecord, BackupSubject, Destination, RemovedDestination};
 use crate::model::volumes::restore::{FINISHED_RESTORES_MAX, RestoreStatus, RestoreStep};
 use crate::model::volumes::volume::{Volume, VolumeOwner};
+use crate::model::volumes::volume_change::VolumeChange;
 use crate::model::volumes::volume_transfer::{Phase, Source};
 use crate::state::{ClusterState, Command, EventSink, Rejection};
 use itertools::Itertools;
@@ -183,7 +184,7 @@ impl ClusterState {
                 | Command::RemoveSecret { .. }
                 | Command::PutPrincipal { .. }
                 | Command::RemovePrincipal { .. }
-        );
+        ) || matches!(command, Command::ChangeVolumes { change, .. } if matches!(**change, VolumeChange::Promote(_)));
         if would_be_missed && self.last_change().is_some() {
             self.backups.changed_at = self.backups.changed_at.map(|before| before + Millis(1)).max(Some(command.at()));
         }

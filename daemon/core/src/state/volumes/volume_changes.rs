@@ -97,6 +97,8 @@ impl ClusterState {
                 })
             }
             VolumeChange::Abort { transfer, .. } => require(self.volumes_in_transfer(transfer).next().is_some()),
+            VolumeChange::ChangeStandby { of, step } => require(self.accepts_step(of, step)),
+            VolumeChange::Promote(promotion) => self.check_promotion(promotion),
             VolumeChange::RecordListing { agent, .. } => require(self.agents.contains_key(agent)),
             VolumeChange::RecordNoListing { agent } => require(self.copies.unlisted.contains_key(agent)),
             VolumeChange::Adopt { volume } => {
@@ -163,6 +165,8 @@ impl ClusterState {
             VolumeChange::Abort { transfer, why } => {
                 ids_in(self, transfer).iter().for_each(|id| self.abort_transfer(id, why, events));
             }
+            VolumeChange::ChangeStandby { of, step } => self.change_standby(of, step, events.at),
+            VolumeChange::Promote(promotion) => self.promote(promotion, events),
             VolumeChange::RecordListing { agent, copies, missing } => {
                 self.record_listing(agent, copies, missing);
                 self.stop_awaiting(agent, events);
@@ -229,16 +233,16 @@ impl ClusterState {
         self.insert_volume(new);
     }
 
-    fn is_agent_up(&self, agent: &AgentId) -> bool {
+    pub(super) fn is_agent_up(&self, agent: &AgentId) -> bool {
         self.agents.get(agent).is_some_and(Agent::is_up)
     }
 
-    fn is_id_taken(&self, id: &VolumeId) -> bool {
+    pub(super) fn is_id_taken(&self, id: &VolumeId) -> bool {
         self.volumes.contains_key(id) || self.discarded.contains_key(id) || self.copies.get(id).is_some()
     }
 
     /// A volume without a transfer.
-    fn idle_volume(&self, id: &VolumeId) -> Result<&Volume, VolumeConflict> {
+    pub(super) fn idle_volume(&self, id: &VolumeId) -> Result<&Volume, VolumeConflict> {
         let volume = self.volumes.get(id).ok_or(VolumeConflict::Outdated)?;
         match volume.phase.transfer() {
             Some(_) => Err(VolumeConflict::Busy { volume: volume.to_string(), phase: volume.phase.to_string() }),
@@ -255,7 +259,7 @@ impl ClusterState {
         Err(VolumeConflict::NodeLost { volume: name, host: volume.host.clone(), is_removed })
     }
 
-    fn check_unused(&self, volume: &Volume, is_given_up: bool) -> Result<(), VolumeConflict> {
+    pub(super) fn check_unused(&self, volume: &Volume, is_given_up: bool) -> Result<(), VolumeConflict> {
         let in_use = |task: &Task| VolumeConflict::InUse { volume: volume.to_string(), task: task.id.clone() };
         self.last_user_of(volume, is_given_up).map(in_use).map_or(Ok(()), Err)
     }
@@ -284,7 +288,7 @@ impl ClusterState {
         why.iter().for_each(|why| self.kill_users(id, why, events));
     }
 
-    fn kill_users(&mut self, volume: &VolumeId, why: &str, events: &mut EventSink) {
+    pub(super) fn kill_users(&mut self, volume: &VolumeId, why: &str, events: &mut EventSink) {
         self.kill_some_users(volume, |_| true, why, events);
     }
 
@@ -358,7 +362,7 @@ impl ClusterState {
         }
     }
 
-    fn discard(&mut self, volume: Volume) {
+    pub(super) fn discard(&mut self, volume: Volume) {
         self.copies.missing.remove(&volume.id);
         if self.agents.contains_key(&volume.agent) {
             self.discarded.insert(volume.id.clone(), Volume { phase: Phase::Ready, ..volume });

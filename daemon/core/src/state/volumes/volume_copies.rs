@@ -1,5 +1,6 @@
 //! What the directories that agents list mean for the [copies](crate::model::volumes::volume_copy) of volumes, and which copy needs no operator.
 
+use super::standby_listings::rounds_in;
 use crate::model::cluster::ability::Ability;
 use crate::model::cluster::feature::Feature;
 use crate::model::ids::{AgentId, JobName, VolumeId};
@@ -51,7 +52,10 @@ impl ClusterState {
                 phase: Phase::Ready,
             })
         };
+        let rounds: BTreeSet<&str> = rounds_in(directories.unwrap_or_default()).map(|(id, ..)| id).collect();
+        let is_standby = |id: &VolumeId| self.copies.get(id).is_none() && id.transfer().is_some_and(|it| rounds.contains(it));
         let unused = listed().filter(|one| one.id.as_str().len() <= NAME_BYTES_MAX && !self.is_directory_used(&one.id));
+        let unused = unused.filter(|one| !is_standby(&one.id));
         let copies = unused.filter_map(copy_in).take(self.room_for_copies()).collect_vec();
         // A disk was mounted late.
         let is_due = is_awaited || listed().any(|one| self.is_missing_on(agent, &one.id));
@@ -137,9 +141,12 @@ impl ClusterState {
         VOLUMES_MAX.saturating_sub(self.copies.found.len() + self.copies.superseded.len())
     }
 
-    /// Whether a volume has a directory, a transfer writes it, or it is being deleted.
+    /// Whether a volume has a directory, a transfer or a round writes it, or it is being deleted.
     fn is_directory_used(&self, id: &VolumeId) -> bool {
-        let writes = |volume: &Volume| volume.phase.transfer().is_some_and(|transfer| transfer.copy_of(&volume.id) == *id);
+        let writes = |volume: &Volume| {
+            volume.phase.transfer().is_some_and(|transfer| transfer.copy_of(&volume.id) == *id)
+                || self.is_directory_of_round(volume, id)
+        };
         self.volumes.contains_key(id) || self.discarded.contains_key(id) || self.volume_with_stem(id).is_some_and(writes)
     }
 

@@ -13,6 +13,7 @@ use crate::model::tasks::container::Network;
 use crate::model::tasks::image::Container;
 use crate::model::tasks::task::{Task, Workload};
 use crate::model::time::Timestamp;
+use crate::model::volumes::standby::StandbyId;
 use crate::model::volumes::volume::{BoundVolume, VOLUMES_MAX, Volume, VolumeOwner, VolumeRequest};
 use crate::model::volumes::volume_transfer::Phase;
 use crate::state::{ClusterState, Rejection};
@@ -36,11 +37,11 @@ pub struct VolumeSite<'a> {
 #[allow(missing_docs, reason = "the names of the fields explain them; each variant is documented")]
 pub enum VolumeWait {
     /// The node with the volume does not answer, or has stopped.
-    Unreachable { volume: String, host: String, backup: Option<Box<Restorable>> },
+    Unreachable { volume: String, host: String, backup: Option<Box<Restorable>>, standby: Option<Box<Promotable>> },
     /// The same, and another node that is up has its name. That may be the same machine, with the same disk.
-    NameTaken { volume: String, host: String, backup: Option<Box<Restorable>> },
+    NameTaken { volume: String, host: String, backup: Option<Box<Restorable>>, standby: Option<Box<Promotable>> },
     /// An operator has removed the node with the volume.
-    Removed { volume: String, host: String, backup: Option<Box<Restorable>> },
+    Removed { volume: String, host: String, backup: Option<Box<Restorable>>, standby: Option<Box<Promotable>> },
     /// The task needs volumes of two nodes that are up.
     Apart { volume: String, host: String, other: String, other_host: String },
     /// No task of the owner that `of` names has made the volume.
@@ -67,6 +68,16 @@ pub struct Restorable {
     argument: String,
     /// The last one that the masters know. The destination can have later ones, above all after the masters were restored.
     last_at: Option<Timestamp>,
+}
+
+/// The standby from which a volume may come back.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Promotable {
+    of: StandbyId,
+    /// The name of its node.
+    pub host: String,
+    /// The moment of its data.
+    pub at: Timestamp,
 }
 
 impl ClusterState {
@@ -129,10 +140,12 @@ impl ClusterState {
             return self.wait_of_copy(copy);
         }
         let (name, backup) = (volume.to_string(), self.restorable(volume));
+        let standby = self.whole_round_of(volume).zip(StandbyId::of(volume));
+        let standby = standby.map(|(round, of)| Box::new(Promotable { of, host: round.host.clone(), at: round.at }));
         match self.agents.get(&volume.agent).map(|agent| (agent.info.host.clone(), self.is_name_taken(agent))) {
-            None => VolumeWait::Removed { volume: name, host: volume.host.clone(), backup },
-            Some((host, true)) => VolumeWait::NameTaken { volume: name, host, backup },
-            Some((host, false)) => VolumeWait::Unreachable { volume: name, host, backup },
+            None => VolumeWait::Removed { volume: name, host: volume.host.clone(), backup, standby },
+            Some((host, true)) => VolumeWait::NameTaken { volume: name, host, backup, standby },
+            Some((host, false)) => VolumeWait::Unreachable { volume: name, host, backup, standby },
         }
     }
 
@@ -366,6 +379,16 @@ impl VolumeWait {
         self.backup()?.last_at
     }
 
+    /// The standby that the [way out](Self::way_out) names.
+    pub fn standby(&self) -> Option<&Promotable> {
+        match self {
+            Self::Unreachable { standby, .. } | Self::NameTaken { standby, .. } | Self::Removed { standby, .. } => {
+                standby.as_deref()
+            }
+            _ => None,
+        }
+    }
+
     fn backup(&self) -> Option<&Restorable> {
         match self {
             Self::Unreachable { backup, .. }
@@ -387,7 +410,11 @@ impl VolumeWait {
                 ),
                 None => import,
             };
-            format!("restore it on another node with {with}")
+            let force = if matches!(self, Self::Removed { .. }) { "" } else { " --force" };
+            let promote = |Promotable { of, host, .. }: &Promotable| {
+                format!("start the instance from its standby on {host} with `drover volumes promote {of}{force}`, or ")
+            };
+            format!("{}restore it on another node with {with}", self.standby().map(promote).unwrap_or_default())
         };
         match self {
             Self::Unreachable { volume, host, .. } => Some(format!("start {host}; if it is lost, {}", restore(volume))),
@@ -404,7 +431,7 @@ impl VolumeWait {
                 Some(format!(
                     "get its data back with `drover volumes move {volume} --to {host}`, if that machine has joined again; otherwise {}{}",
                     restore(volume),
-                    if self.last_backup_at().is_some() { "" } else { &last_resort }
+                    if self.last_backup_at().is_some() || self.standby().is_some() { "" } else { &last_resort }
                 ))
             }
             Self::Unlisted { host, is_name_taken: true } => {

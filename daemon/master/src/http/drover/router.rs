@@ -205,6 +205,7 @@ async fn respond(
         Drover::DeleteVolume => ok::<r::DeleteVolume>(&volumes::delete(api, caller, id, &parameters).await?),
         Drover::MoveVolume => ok::<r::MoveVolume>(&volumes::start_move(api, caller, id, &body).await?),
         Drover::AdoptVolume => ok::<r::AdoptVolume>(&volumes::adopt(api, caller, id).await?),
+        Drover::PromoteStandby => ok::<r::PromoteStandby>(&volumes::promote(api, caller, id, &parameters).await?),
         Drover::CancelMove => ok::<r::CancelMove>(&volumes::cancel(api, caller, id).await?),
         Drover::ShowOnlyFile => ok::<r::ShowOnlyFile>(&volumes::only_file(api, caller, id).await?),
         Drover::ExportVolume => volumes::export(api, caller, id).await,
@@ -342,7 +343,7 @@ pub(in crate::http) fn decide_on(
         | Drover::AdmitEdge | Drover::WithdrawEdge | Drover::ListUrls | Drover::ShowSettings
         | Drover::ListTargets | Drover::ListMasters | Drover::ShowState | Drover::Snapshot | Drover::RemoveNode
         | Drover::ListImages | Drover::PruneImages | Drover::ShowImageOperation | Drover::RemoveMaster | Drover::RaiseVersion
-        | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove | Drover::AdoptVolume
+        | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove | Drover::PromoteStandby | Drover::AdoptVolume
         | Drover::ShowRotation | Drover::RemoveCompromised | Drover::TakeRecoveryKey
         | Drover::ListBackups | Drover::CreateBackups | Drover::CheckBackups | Drover::RemoveDestination | Drover::CancelBackups
         | Drover::ListClosures | Drover::UploadClosures | Drover::ShowTraffic | Drover::MakeRecoveryKey

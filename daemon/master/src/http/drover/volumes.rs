@@ -32,6 +32,7 @@ use view::view;
 mod archive;
 mod names;
 mod plan;
+mod promotion;
 mod view;
 
 pub(super) use names::instance_named;
@@ -130,6 +131,19 @@ pub(super) async fn adopt(api: &Api, caller: &Caller, text: &str) -> Result<Volu
     let superseded =
         api.read(|now| now.copies.superseded.values().filter(is_new).map(|copy| view(api, now, copy)).collect_vec());
     Ok(VolumeDetail { superseded, ..show(api, volume.id.as_str())? })
+}
+
+pub(super) async fn promote(
+    api: &Api,
+    caller: &Caller,
+    text: &str,
+    parameters: &Parameters,
+) -> Result<api::Promotion, ProblemResponse> {
+    let (is_forced, is_dry_run) = (flag(parameters, "force")?, flag(parameters, "dryRun")?);
+    let (_, state) = api.consensus.copy();
+    let (change, response) = promotion::plan(&state, plan::writable(&state, &caller.grant, text)?, is_forced)?;
+    submit(api, caller, &state, change, is_dry_run).await?;
+    Ok(response)
 }
 
 pub(super) async fn cancel(api: &Api, caller: &Caller, text: &str) -> Result<VolumeDetail, ProblemResponse> {

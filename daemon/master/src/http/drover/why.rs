@@ -9,7 +9,7 @@ use crate::http::listing::count;
 use crate::http::problem::ProblemResponse;
 use crate::views::{
     ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, blocked_warning, certificate_warnings, closed_warning, forced_stop,
-    given_up, job_notes, lost_volumes, routing_errors, way_out_of,
+    given_up, job_notes, lost_volumes, routing_errors, standbys, way_out_of,
 };
 use drover_api::drover::{
     ApiVersion, End, NodeReason, NodeReasons, RolloutStatus, Subject, SubjectKind, TaskHealth, Waiting, Why, health_cause,
@@ -61,6 +61,7 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
         let mut why = of_app(state, &queue, record, clock::now(), &mut staging_task);
         let errors = CanaryErrors::of(state, record, &|task| edges.requests(task), &|edge| edges.is_counting(edge));
         why.summary.extend(errors.map(|errors| format!("; so far {errors}")));
+        why.warnings.extend(standbys::warnings_of(state, &id, clock::now()));
         why.warnings.extend(certificate_warnings(api, &id));
         let entrances = queue.entrances(state);
         why.warnings.extend(closed_warning(state, &entrances, &record.app, clock::now()));

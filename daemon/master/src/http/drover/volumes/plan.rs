@@ -271,10 +271,13 @@ pub(super) fn check(state: &ClusterState, change: &VolumeChange) -> Result<(), P
             remedy_of_lost(state, change, &host).into_iter().fold(problem, ProblemResponse::remedy)
         }
         VolumeConflict::Busy { volume, .. } => problem.remedy(format!("drover volumes move {volume} --cancel   # or wait")),
-        VolumeConflict::NoDirectory { volume, .. } => {
+        VolumeConflict::NoDirectory { volume, .. } | VolumeConflict::InDoubt { volume, .. } => {
             problem.remedy(format!("drover volumes list {volume}   # adopt a copy, with its @TAG"))
         }
-        VolumeConflict::Outdated | VolumeConflict::TargetLost { .. } | VolumeConflict::TooMany => problem,
+        VolumeConflict::Outdated
+        | VolumeConflict::NodeUp { .. }
+        | VolumeConflict::TargetLost { .. }
+        | VolumeConflict::TooMany => problem,
     })
 }
 

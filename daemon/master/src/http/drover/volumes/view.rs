@@ -1,8 +1,9 @@
 //! A volume as clients see it.
 
+use crate::clock;
 use crate::http::api::Api;
 use crate::http::listing::{Listed, contains};
-use crate::views::way_out_of;
+use crate::views::{standbys, way_out_of};
 use drover_api::drover::{self as api, VolumeState, VolumeTransfer};
 use drover_core::model::tasks::task::Task;
 use drover_core::model::volumes::volume::{Volume, VolumeOwner};
@@ -71,6 +72,7 @@ pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Vol
         created_at: volume.created_at.into(),
         written_at: usage.and_then(|usage| usage.written_at).map(Into::into),
         version: volume.version.map(Into::into),
+        standby: standbys::of_volume(state, volume, clock::now()),
         transfer: volume.phase.transfer().map(transfer),
         last_error: if let Phase::Aborted(why) = &volume.phase { Some(why.clone()) } else { None },
         way_out: way_out(state, volume),
