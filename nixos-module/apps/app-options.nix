@@ -128,6 +128,33 @@ in
     '';
   };
 
+  standby =
+    mkMember
+      (types.submodule {
+        options = {
+          every = mkMember types.nonEmptyStr {
+            example = "30s";
+            description = "Time between two rounds, each of which renews the standby. If `null`, it is one minute.";
+          };
+          failover = mkMember types.nonEmptyStr {
+            example = "2min";
+            description = ''
+              After this time without contact with the node of an instance, the leader promotes its standby. The instance then also stops
+              when its node reaches no leader for that long. If `null`, only {command}`drover volumes promote` promotes it.
+            '';
+          };
+        };
+      })
+      {
+        example = {
+          every = "1min";
+        };
+        description = ''
+          Keeps a copy of the {option}`volumes` of each instance on another node; see {file}`docs/guide/standby.md`. Both nodes need
+          reflinks.
+        '';
+      };
+
   beforeDeploy = {
     cmd = mkMember types.nonEmptyStr {
       example = "shop migrate";

@@ -115,6 +115,7 @@ let
       stableAddress = null;
       restart = null;
       portVariables = null;
+      standby = null;
       beforeDeploy = { };
       init = [ ];
       sidecars = [ ];
@@ -322,6 +323,7 @@ let
       cmd = if isList app.command then null else app.command;
       args = if isList app.command then app.command else null;
       inherit (app) instances everyNode aliases stableAddress restart portVariables labels user;
+      standby = if app.standby == null then null else { every = "1min"; } // withoutNull app.standby;
       beforeDeploy = withoutNull app.beforeDeploy;
       init = map (sidecarOf app) app.init;
       sidecars = map (sidecarOf app) app.sidecars;

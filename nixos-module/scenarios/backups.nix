@@ -30,6 +30,7 @@
           path = "/var/lib/postgresql/data";
         }
       ];
+      standby.every = "30s";
       backup = {
         schedule = "@hourly";
         keep.daily = 30;

@@ -105,6 +105,21 @@ test("a found copy is adopted, or the current volume kept", async (test) => {
   }
 });
 
+test("a standby is only promoted after the operator has vouched for the lost node", async (test) => {
+  who.value = { role: "admin" };
+  const standby = { node: "n2", at: "2024-01-01T10:00:00.000Z" };
+  const { page, requests } = await drawVolume(test, { ...VOLUME, state: "unreachable", standby }, { "POST /drover/v1/volumes/v1/promote": () => standby });
+  assert.match(page.textContent, /Standbyon n2, with the data from/);
+  page.find("button", "Promote standby").dispatch("click");
+  const vouch = await until(() => page.find("input"));
+  const confirm = page.find("dialog").find("button", "Promote");
+  assert.ok(isOff(confirm));
+  vouch.dispatch("change");
+  await until(() => !isOff(confirm));
+  confirm.dispatch("click");
+  assert.equal((await until(() => writes(requests)[1])).url, "/drover/v1/volumes/v1/promote?force=true");
+});
+
 test("a volume moves to the node that the dialog has shown", async (test) => {
   who.value = { role: "admin" };
   const { page, requests } = await drawVolume(test, VOLUME, { "POST /drover/v1/volumes/v1/move": () => ({ volumes: [{ ...VOLUME, transfer: { to: "n3" } }] }) });

@@ -30,6 +30,10 @@ export function backupFacts({ backup }) {
   return /** @type {Fact[]} */ ([(schedule || notes.length > 0) && ["Backups", schedule ?? "", notes.join("; ")], cmd && ["Backup command", cmd, ""]].filter(Boolean));
 }
 
+/** @param {Definition} definition @returns {Fact[]} */
+export const standbyFacts = ({ standby }) =>
+  (standby ? [["Standby", "", `renewed every ${period(standby.every)}${standby.failover ? `, promoted after ${period(standby.failover)} without its node` : ""}`]] : []);
+
 /** The files and secrets. @param {Definition} definition @returns {Fact[]} */
 export function contentFacts(definition) {
   const { env = {}, files = [], container } = definition;

@@ -27,7 +27,7 @@ import { useTraffic } from "../lib/traffic.js";
 import { Why } from "../lib/why.js";
 import { crumbsOf, factsOf } from "../lib/apps.js";
 import { pathTo } from "../lib/api.js";
-import { backupFacts, contentFacts, Facts, notifyFacts, resourceFacts, volumeFacts } from "../lib/task-data.js";
+import { backupFacts, contentFacts, Facts, notifyFacts, resourceFacts, standbyFacts, volumeFacts } from "../lib/task-data.js";
 import { VolumesOf } from "../lib/volumes.js";
 
 /** The number of instances that are shown. */
@@ -180,7 +180,7 @@ function About({ app: { id, owner }, definition }) {
   if (!definition) return html`<${Loading} />`;
   return html`<${Section} title="About" command=${`drover apps show ${id}`}><dl class="facts">
     ${factsOf(definition).map(([name, text, note]) => html`<dt>${name}</dt><dd><code>${text}</code> ${note && html`<span class="dim">${note}</span>`}</dd>`)}
-    <${Facts} facts=${[...volumeFacts(definition), ...backupFacts(definition), ...contentFacts(definition), ...resourceFacts(definition), ...notifyFacts(definition, "it is down")]} />
+    <${Facts} facts=${[...volumeFacts(definition), ...backupFacts(definition), ...standbyFacts(definition), ...contentFacts(definition), ...resourceFacts(definition), ...notifyFacts(definition, "it is down")]} />
     ${owner && html`<dt>Owner</dt><dd>It belongs to the files of <b>${owner}</b>. When they are applied again, changes made here are undone.</dd>`}
   </dl><//>`;
 }

@@ -6,6 +6,7 @@ import { Ago, Section, State } from "../lib/parts.js";
 import { count, shell, span } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { href } from "../lib/router.js";
+import { Standby } from "../lib/standbys.js";
 
 /** @type {Record<Api["LossOutcome"], [import("../lib/marks.js").Mark, string]>} */
 const OUTCOMES = { recovers: ["ok", "The cluster recovers by itself"], waits: ["warn", "Something waits for its data"], fails: ["bad", "Something fails"] };
@@ -36,7 +37,7 @@ function Effects({ loss: { outcome, masters, edges, apps, jobs, volumes, otherTa
       ${left(edges, "edge", "no route is served")}
       ${worstFirst.slice(0, SHOWN_MAX).map((app) => html`<li><a href=${href("app", app.app)}>${app.app}</a> ${fateOf(app)}.</li>`)}
       ${jobs.slice(0, SHOWN_MAX).map(({ job, because }) => html`<li><a href=${href("job", job)}>${job}</a> fits on no other node (${because}).</li>`)}
-      ${volumes.slice(0, SHOWN_MAX).map(({ volume, backedUpAt }) => html`<li>The volume <code>${volume}</code> ${backedUpAt ? html`was last saved <${Ago} at=${backedUpAt} />` : html`<span class="warn">has no backup</span>`}.</li>`)}
+      ${volumes.slice(0, SHOWN_MAX).map(({ volume, backedUpAt, standby, failsOver }) => html`<li>The volume <code>${volume}</code> ${backedUpAt ? html`was last saved <${Ago} at=${backedUpAt} />` : html`<span class="warn">has no backup</span>`}.${standby && html` Its standby is <${Standby} standby=${standby} />, and ${failsOver ? "is promoted with no command" : "waits for you to promote it"}.`}</li>`)}
       ${otherTasks > 0 && html`<li>Also lost: ${count(otherTasks, "task")} of jobs, commands or frameworks.</li>`}
     </ul>
     ${more > 0 && html`<p class="more dim">The command shows ${more} more.</p>`}`;

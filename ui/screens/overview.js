@@ -9,6 +9,7 @@ import { markOf, worst } from "../lib/marks.js";
 import { href } from "../lib/router.js";
 import { NextRuns, Until } from "../lib/jobs.js";
 import { BackupSummary } from "../lib/backups.js";
+import { StandbySummary } from "../lib/standbys.js";
 import { Event, isResult } from "../lib/events.js";
 
 /** The number of things for each mark, and the same as text. @param {string} kind @param {Record<string, number>} [states] */
@@ -57,6 +58,7 @@ export default function Overview() {
         <div><dt>Memory</dt><dd><${Allocated} total=${capacity.total.memBytes} taken=${capacity.used.memBytes} used=${use?.memBytes} label=${`${bytesOf(capacity.used.memBytes, capacity.total.memBytes)} of memory allocated`} />
           <span class="dim">${bytesOf(capacity.used.memBytes, capacity.total.memBytes)} allocated${use?.memBytes !== undefined && `, ${bytes(use.memBytes)} in use`}</span></dd></div>
         ${cluster.backups && html`<div><dt><a href=${href("backups")}>Backups</a></dt><dd><${BackupSummary} /></dd></div>`}
+        ${cluster.standbys && html`<div><dt><a href=${href("volumes")}>Standbys</a></dt><dd><${StandbySummary} status=${cluster.standbys} /></dd></div>`}
       </dl>
     </section>
     <div class="cols">

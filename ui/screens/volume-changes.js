@@ -1,8 +1,8 @@
 // @ts-check
-// Moving, exporting, adopting and deleting a volume, each with its dialog.
+// Moving, exporting, adopting, promoting and deleting a volume, each with its dialog.
 
 import { html, useEffect, useState } from "../lib/html.js";
-import { ConfirmDialog, ErrorMessage, State } from "../lib/parts.js";
+import { Ago, ConfirmDialog, ErrorMessage, State } from "../lib/parts.js";
 import { bytes, list, shell } from "../lib/format.js";
 import { status, useLive } from "../lib/live.js";
 import { go, href } from "../lib/router.js";
@@ -79,6 +79,28 @@ export function Adopt({ volume: { id, reference, node, state }, close }) {
 }
 
 /** @param {Asked} props */
+export function Promote({ volume, close }) {
+  // The request must do what the dialog says, even if the node returns or is removed while it is open.
+  const [{ id, app, instance, node, state }] = useState(volume), force = state !== "lost";
+  const [{ plan, problem }, setPreview] = useState(/** @type {{ plan?: Api["Promotion"], problem?: any }} */ ({}));
+  const [isOff, setOff] = useState(!force);
+  const path = pathTo("/drover/v1/volumes/{id}/promote", { id });
+  useEffect(() => void request("POST", path, { query: { force, dryRun: true } }).then((plan) => ({ plan }), (problem) => ({ problem })).then(setPreview), []);
+  const answer = async (/** @type {boolean} */ isYes) => {
+    if (isYes) await request("POST", path, { query: { force } });
+    close();
+  };
+  return html`<${ConfirmDialog} title=${`Start ${app}:${instance} from its standby?`} confirm="Promote" danger
+    disabled=${!plan ? "It cannot be promoted now" : !isOff && `Make sure that ${node} is off`}
+    command=${`drover volumes promote ${shell(`${app}:${instance}`)}${force ? " --force" : ""}`} onAnswer=${answer}>
+    ${problem && html`<${ErrorMessage} problem=${problem} />`}
+    ${plan && html`<p>It starts on ${plan.node} with the data from <${Ago} at=${plan.at} />. What it has written since then only stays on ${node}, as a superseded copy.</p>
+      ${plan.warnings?.map((warning) => html`<p><${State} mark="warn">${warning}<//></p>`)}
+      ${force && html`<p><label><input type="checkbox" checked=${isOff} onChange=${() => setOff(!isOff)} /> ${node} is off, or no client reaches it</label></p>`}`}
+  <//>`;
+}
+
+/** @param {Asked} props */
 export function Delete({ volume, close }) {
   // The request must do what the dialog says, even if the node fails while it is open.
   const [{ id, reference, app, job, node, usedBytes, isOrphaned, state }] = useState(volume);
@@ -93,6 +115,7 @@ export function Delete({ volume, close }) {
     command=${`drover volumes delete ${shell(reference)}${force ? " --force" : ""}`} onAnswer=${answer}>
     <p>The ${usedBytes === undefined ? "data" : bytes(usedBytes)} that ${app ?? job} has stored in it on ${node} ${usedBytes === undefined ? "is" : "are"} ${state === "lost" ? "given up" : "deleted"} permanently. ${stays}</p>
     ${state === "found" && html`<p><${State} mark="warn">It may have the newest data.<//></p>`}
+    ${volume.standby?.node && html`<p><${State} mark="warn">Its standby on ${volume.standby.node} is deleted too.<//></p>`}
     ${(state === "unreachable" || state === "awaited") && html`<p><${State} mark="warn">${node} is only unreachable.<//> If it returns, the data is deleted there.</p>`}
     ${!isOrphaned && !isCopy(state) && html`<p><${State} mark="warn">It is still needed.<//> The next task of ${app ?? job} starts with an empty one.</p>`}
   <//>`;

@@ -11,7 +11,8 @@ import { pathTo, request } from "../lib/api.js";
 import { definitionPath } from "../lib/jobs.js";
 import { EVERY, isBackedUp, isCopy, isOfVolumes, ownerLink, Progress, kindOf, progressOf, Use, stateOf } from "../lib/volumes.js";
 import { LastBackup, nameOf, setOf, useBackups } from "../lib/backups.js";
-import { Adopt, Delete, Export, Move } from "./volume-changes.js";
+import { Standby } from "../lib/standbys.js";
+import { Adopt, Delete, Export, Move, Promote } from "./volume-changes.js";
 
 /** Descriptions of states. @type {Record<string, string>} */
 const STATE_TEXTS = {
@@ -50,7 +51,8 @@ function View({ volume, reload }) {
     html`<${Button} kind=${kind} disabled=${disabled} onClick=${() => ask({ View })}>${text}<//>`;
   const buttons = mayWrite(app ?? group) && (transfer
     ? html`<${Button} onClick=${() => request("DELETE", pathTo("/drover/v1/volumes/{id}/move", { id })).then(reload)}>Cancel ${kindOf(transfer)}<//>`
-    : html`${isCopy(state) ? button("Adopt", Adopt, false) : button("Move", Move, isAway && `${node} cannot be reached`)}
+    : html`${isAway && volume.standby?.at && button("Promote standby", Promote, false)}
+      ${isCopy(state) ? button("Adopt", Adopt, false) : button("Move", Move, isAway && `${node} cannot be reached`)}
       ${button("Export", Export, isAway && `${node} cannot be reached`)}
       ${button("Delete", Delete, !isAway && tasks.length > 0 && "A task uses it. Stop its app or run first", "danger")}`);
   const close = () => {
@@ -71,6 +73,7 @@ function View({ volume, reload }) {
       <dt>Node</dt><dd>${state === "lost" ? node : html`<a href=${href("node", node)}>${node}</a>`}</dd>
       <dt>Used</dt><dd><${Use} volume=${volume} /> <span class="dim">${!sizeBytes ? "without a limit" : isSizeEnforced === false && "not enforced: the file system has no project quotas"}</span></dd>
       ${set && html`<dt>Last backup</dt><dd><${LastBackup} set=${set} /></dd>`}
+      ${volume.standby && html`<dt>Standby</dt><dd><${Standby} standby=${volume.standby} />${volume.standby.error && html`<p class="dim">The last round has failed: ${volume.standby.error}</p>`}</dd>`}
       <dt>Tasks</dt><dd>${tasks.length ? tasks.map((task) => html`<p><a href=${href("task", task)}>${shortTask(task)}</a></p>`) : html`<span class="dim">none</span>`}</dd>
       <dt>Created</dt><dd>${moment(createdAt)}</dd>
       ${volume.writtenAt && html`<dt>Last written</dt><dd>${moment(volume.writtenAt)}</dd>`}
