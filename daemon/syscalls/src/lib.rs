@@ -1,10 +1,5 @@
-<<<<<<< HEAD
-//! System calls without a safe function in nix or rustix as drover builds them: id-mapped mounts, project quotas, extents, leases, capabilities,
-//! real-time signals, and the session of a child. This is the only unsafe code in drover's programs, so it contains nothing but the calls.
-=======
-//! System calls without a safe function in nix or rustix as drover builds them: id-mapped mounts, project quotas, the features of XFS, leases, capabilities, real-time
-//! signals, and the session of a child. This is the only unsafe code in drover's programs, so it contains nothing but the calls.
->>>>>>> 53099b59 (agent: report whether the volumes of a node have reflinks)
+//! System calls without a safe function in nix or rustix as drover builds them: id-mapped mounts, project quotas, extents, features of XFS, leases,
+//! capabilities, real-time signals, and the session of a child. This is the only unsafe code in drover's programs, so it contains nothing but the calls.
 
 #![expect(unsafe_code, reason = "no library has safe functions for these calls")]
 
@@ -234,7 +229,6 @@ pub fn limit_project(file: &File, project: u32, bytes: Option<u64>) -> io::Resul
     control_quota(file, SET_PROJECT_QUOTA, project, &mut Quota { blocks_hard, valid: QIF_BLIMITS, ..Quota::default() })
 }
 
-<<<<<<< HEAD
 /// Some of the first extents of a file that end after the offset `from`, in ascending order; none at its end. From 0, the call first
 /// writes the file's dirty pages (Linux' `Documentation/filesystems/fiemap.rst`).
 ///
@@ -273,7 +267,8 @@ pub fn clone_range(file: &File, copy: &File, offset: u64, length: Option<u64>) -
     let request = libc::_IOW::<[u64; 4]>(0x94, 13);
     // SAFETY: FICLONERANGE reads one `struct file_clone_range`.
     result(unsafe { libc::ioctl(copy.as_raw_fd(), request, range.as_ptr()) }.into()).map(drop)
-=======
+}
+
 /// Whether the XFS with `file` was made with reflinks.
 ///
 /// # Errors
@@ -284,7 +279,6 @@ pub fn xfs_has_reflinks(file: &File) -> io::Result<bool> {
     // SAFETY: XFS_IOC_FSGEOMETRY writes one `struct xfs_fsop_geom`.
     result(unsafe { libc::ioctl(file.as_raw_fd(), request, &raw mut geometry) }.into())?;
     Ok(geometry.flags & XFS_FSOP_GEOM_FLAGS_REFLINK != 0)
->>>>>>> 53099b59 (agent: report whether the volumes of a node have reflinks)
 }
 
 /// Makes the child of a command the leader of a new session. With `has_terminal`, its standard input becomes the controlling terminal.
@@ -343,9 +337,5 @@ fn result(returned: c_long) -> io::Result<c_long> {
     if returned < 0 { Err(io::Error::last_os_error()) } else { Ok(returned) }
 }
 
-<<<<<<< HEAD
-const _: () = assert!(size_of::<FileAttributes>() == 28 && size_of::<Quota>() == 72);
-const _: () = assert!(size_of::<ExtentList>() == 32 + 56 * EXTENTS_MAX);
-=======
 const _: () = assert!(size_of::<FileAttributes>() == 28 && size_of::<Quota>() == 72 && size_of::<XfsGeometry>() == 256);
->>>>>>> 53099b59 (agent: report whether the volumes of a node have reflinks)
+const _: () = assert!(size_of::<ExtentList>() == 32 + 56 * EXTENTS_MAX);
