@@ -19,7 +19,7 @@ use crate::blocks::BLOCK_BYTES;
 use crate::entry::Attributes;
 use crate::error::{Context, Error, Result, shown};
 use crate::members::{Content, Member, Members, RECORD_BYTES, is_header, no_archive};
-use crate::partial::Partial;
+use crate::partial::{Partial, snapshot_room};
 use crate::progress::Progress;
 use crate::tree::{self, existing, remove_tree};
 use crate::wire::{self, BUFFER_BYTES, Input, Output};
@@ -42,6 +42,8 @@ struct Unpacker<'a> {
     directories: Output<'a>,
     has_root: bool,
     used: u64,
+    /// Set in a check: how many bytes of content it has kept.
+    kept: Option<u64>,
     buffer: Vec<u8>,
 }
 
@@ -53,7 +55,7 @@ struct Unpacker<'a> {
 pub fn import(volume: &Path, rules: ImportRules, archive: &mut dyn Read, progress: &Progress) -> Result<()> {
     let Some(partial) = Partial::of(volume)? else { return Ok(()) };
     let partial = progress.wait_for_disk(|| partial.clear())?;
-    match unpack(&partial, rules, archive, progress).and_then(|()| partial.sync(progress)) {
+    match unpack(&partial, rules, false, archive, progress).and_then(|()| partial.sync(progress)) {
         Ok(()) => partial.publish(volume),
         Err(error) => {
             // Otherwise the deletion of the volume removes it.
@@ -61,6 +63,16 @@ pub fn import(volume: &Path, rules: ImportRules, archive: &mut dyn Read, progres
             Err(error)
         }
     }
+}
+
+/// Imports an archive into `scratch`, which [`clean_up_snapshot`](crate::clean_up_snapshot) must remove. When that has taken half of the
+/// free space, it discards further content after it has written it. So it also works beside a volume that fills most of its disk.
+///
+/// # Errors
+/// As for [`import`].
+pub fn check_archive(scratch: &Path, rules: ImportRules, archive: &mut dyn Read, progress: &Progress) -> Result<()> {
+    let partial = progress.wait_for_disk(|| Partial::for_snapshot(scratch.to_owned()))?;
+    unpack(&partial, rules, true, archive, progress)
 }
 
 /// Reads an archive as an import without privileges would, and writes nothing.
@@ -139,12 +151,12 @@ fn reject_privileges(path: &[u8], attributes: &Attributes) -> Result<()> {
     Err(Error::Failed(format!("{} {privilege}: only an administrator can import that", shown(path))))
 }
 
-fn unpack(partial: &Partial, rules: ImportRules, archive: &mut dyn Read, progress: &Progress) -> Result<()> {
+fn unpack(partial: &Partial, rules: ImportRules, is_check: bool, archive: &mut dyn Read, progress: &Progress) -> Result<()> {
     let mut input = decompressed(archive)?;
     let mut list = File::from(tree::open(&partial.directory, b"directories", OFlags::RDWR | OFlags::CREATE).of_state()?);
     let (members, directories) = (Members::new(&mut input), Output::new(&mut list, BUFFER_BYTES));
-    let buffer = vec![0; BLOCK_BYTES];
-    let mut unpacker = Unpacker { partial, rules, progress, members, directories, has_root: false, used: 0, buffer };
+    let (buffer, kept) = (vec![0; BLOCK_BYTES], is_check.then_some(0));
+    let mut unpacker = Unpacker { partial, rules, progress, members, directories, has_root: false, used: 0, kept, buffer };
     while let Some(member) = unpacker.members.next()? {
         unpacker.add(member)?;
     }
@@ -235,7 +247,7 @@ impl Unpacker<'_> {
             Some(size) if self.used > size => {
                 Err(Error::Failed(format!("the archive contains more than the volume's size of {size} bytes")))
             }
-            _ => self.partial.check_room(bytes),
+            _ => self.partial.check_room(if self.kept.is_some() { 0 } else { bytes }),
         }
     }
 
@@ -267,6 +279,11 @@ impl Unpacker<'_> {
             let bytes = &mut self.buffer[..(start + length - offset).min(BLOCK_BYTES as u64) as usize];
             self.members.read(bytes)?;
             file.write_all_at(bytes, offset).cannot("write", path)?;
+            match &mut self.kept {
+                Some(kept) if *kept >= snapshot_room(&self.partial.path)? => file.set_len(0).cannot("write", path)?,
+                Some(kept) => *kept += bytes.len().next_multiple_of(4096) as u64,
+                None => {}
+            }
             self.progress.step(|numbers| {
                 numbers.bytes += bytes.len() as u64;
                 numbers.bytes_written = numbers.bytes;

@@ -9,7 +9,8 @@
 //! | `<volume>.sent`    | The snapshot of the last round, with which the next finds the changed blocks.       |
 //! | `<volume>.known`   | For a volume that a round has made: which snapshot its files are from.              |
 //! | `<volume>.export`  | The snapshot of an export.                                                          |
-//! | `<volume>.backup`  | The snapshot of a backup, or what a check has restored.                             |
+//! | `<volume>.backup`  | What a backup has yet to upload, or what a check has restored.                      |
+//! | `<volume>.saved`   | A file with what the last backup has.                                               |
 //!
 //! A volume belongs to an untrusted task, which may change it while it is read. An archive is untrusted too. So no path is ever
 //! resolved through a symbolic link.
@@ -27,6 +28,8 @@ mod members;
 #[cfg(target_os = "linux")]
 mod attributes;
 #[cfg(target_os = "linux")]
+mod backup;
+#[cfg(target_os = "linux")]
 mod base;
 #[cfg(target_os = "linux")]
 mod blocks;
@@ -34,6 +37,8 @@ mod blocks;
 mod export;
 #[cfg(target_os = "linux")]
 mod extents;
+#[cfg(target_os = "linux")]
+mod heads;
 #[cfg(target_os = "linux")]
 mod import;
 #[cfg(target_os = "linux")]
@@ -59,8 +64,9 @@ pub use cp::{pack, unpack, unpack_copy_of};
 pub use error::Error;
 #[cfg(target_os = "linux")]
 pub use {
+    backup::{Backup, Batch, Upload, back_up, read_parts},
     export::export,
-    import::{ImportRules, check_start, import, verify},
+    import::{ImportRules, check_archive, check_start, import, verify},
     local::{copy_moment, copy_pass},
     partial::check_snapshot_room,
     progress::{Numbers, Progress},

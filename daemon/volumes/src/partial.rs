@@ -141,8 +141,18 @@ pub fn check_snapshot_room(directory: &Path, bytes: u64) -> Result<()> {
     check_reserve(bytes, disk.f_bavail.saturating_mul(disk.f_frsize), disk.f_blocks.saturating_mul(disk.f_frsize))
 }
 
+/// How many more bytes [`check_snapshot_room`] allows.
+pub(crate) fn snapshot_room(directory: &Path) -> Result<u64> {
+    let disk = fs::statvfs(directory).of_state()?;
+    Ok(disk.f_bavail.saturating_mul(disk.f_frsize).saturating_sub(reserve_of(disk.f_blocks.saturating_mul(disk.f_frsize))))
+}
+
+fn reserve_of(size: u64) -> u64 {
+    (size / 100 * SNAPSHOT_RESERVE_PERCENT).max(RESERVE_BYTES)
+}
+
 fn check_reserve(bytes: u64, free: u64, size: u64) -> Result<()> {
-    let reserve = (size / 100 * SNAPSHOT_RESERVE_PERCENT).max(RESERVE_BYTES);
+    let reserve = reserve_of(size);
     if bytes.saturating_add(reserve) <= free {
         return Ok(());
     }

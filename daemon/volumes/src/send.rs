@@ -109,6 +109,15 @@ pub(crate) fn send_tree(
     }
 }
 
+/// Syncs the file system of a tree, and returns the time before which its stamps are reliable from now on.
+pub(crate) fn quiet_before(root: BorrowedFd, progress: &Progress) -> Result<i128> {
+    if !NOTICE_STORES.contains(&(fs::fstatfs(root).cannot("read", b"")?.f_type as u32)) {
+        return Ok(i128::MIN);
+    }
+    let before = tree::now() - QUIET_NANOSECONDS;
+    progress.wait_for_disk(|| fs::syncfs(root)).cannot("sync", b"").map(|()| before)
+}
+
 impl Sender<'_> {
     fn send_step(&mut self, step: Step) -> Result<()> {
         self.progress.step(|_| {});

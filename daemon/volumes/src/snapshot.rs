@@ -109,10 +109,7 @@ pub(crate) fn fill(
     progress: &Progress,
 ) -> Result<()> {
     let is_cloned = has_reflinks(&copies[0]).of_state()?;
-    let with_remedy = |error| match error {
-        Error::Failed(reason) | Error::FullDisk(reason) => Error::Failed(format!("{reason}; {}", remedies(is_cloned))),
-        other => other,
-    };
+    let with_remedy = |error| with_remedy(error, is_cloned);
     let pass = |unchanged, streams: &(UnixStream, UnixStream)| {
         progress.restart();
         let of_volume = |(root, copy): (&OwnedFd, &Partial)| -> Result<Duration> {
@@ -128,16 +125,39 @@ pub(crate) fn fill(
         live_pass()?;
     }
 
+    let milliseconds = while_frozen(source, is_cloned, announce, progress, pass)?.as_millis();
+    // A volume that was deleted since it was opened would look empty.
+    source.open()?;
+    announce(Stage::Consistent(match is_cloned {
+        true => format!("the volume's tasks were frozen for {milliseconds} ms, for a reflink copy"),
+        false => format!(
+            "the file system has no reflinks, so the volume was copied on its node, and its tasks were frozen for {milliseconds} ms to \
+             complete the copy"
+        ),
+    }));
+    Ok(())
+}
+
+/// Makes a pass while the writers are frozen, and returns for how long they were. The pass is in another thread, and is given streams
+/// that are closed at the thaw. It is repeated if a writer that was not frozen has interrupted it.
+pub(crate) fn while_frozen(
+    source: &Source,
+    is_cloned: bool,
+    announce: &dyn Fn(Stage),
+    progress: &Progress,
+    mut pass: impl FnMut(Option<Unchanged>, &(UnixStream, UnixStream)) -> Result<Duration> + Send,
+) -> Result<Duration> {
+    let with_remedy = |error| with_remedy(error, is_cloned);
     // Snapshots take turns to freeze. Otherwise that of another volume of the same task could thaw it too early.
     let turn = File::open(source.snapshot.join("..")).of_state()?;
     progress.wait_for_disk(|| turn.lock()).of_state()?;
-    let frozen_pass = || {
+    let mut frozen_pass = || {
         announce(Stage::Freezing);
         let present = source.present_writers.map(|ask| ask());
         let (streams, started) = (UnixStream::pair().of_state()?, Instant::now());
         std::thread::scope(|scope| {
             let (to_timer, result) = mpsc::channel();
-            let (streams, pass) = (&streams, &pass);
+            let (streams, pass) = (&streams, &mut pass);
             let frozen = freeze(source, present.as_deref().unwrap_or(source.writers), started).map_err(with_remedy);
             // A writer that was just starting is not frozen, so the pass must notice each of its changes.
             let unchanged = Some(Unchanged::from_now());
@@ -156,27 +176,24 @@ pub(crate) fn fill(
         })
     };
     let mut freezes = 1;
-    let milliseconds = loop {
+    loop {
         match frozen_pass() {
             Err(Error::Interrupted(_)) if source.present_writers.is_some() && freezes < PASSES_MAX => freezes += 1,
-            result => break result?.as_millis(),
+            result => return result,
         }
-    };
-    drop(turn);
-    // A volume that was deleted since it was opened would look empty.
-    source.open()?;
-    announce(Stage::Consistent(match is_cloned {
-        true => format!("the volume's tasks were frozen for {milliseconds} ms, for a reflink copy"),
-        false => format!(
-            "the file system has no reflinks, so the volume was copied on its node, and its tasks were frozen for {milliseconds} ms to \
-             complete the copy"
-        ),
-    }));
-    Ok(())
+    }
+}
+
+/// Adds what helps against a freeze that is too long, or a disk that is too full.
+pub(crate) fn with_remedy(error: Error, is_cloned: bool) -> Error {
+    match error {
+        Error::Failed(reason) | Error::FullDisk(reason) => Error::Failed(format!("{reason}; {}", remedies(is_cloned))),
+        other => other,
+    }
 }
 
 /// Repeats a pass until it takes at most `max_freeze`. The next one, which is frozen, has no more to do. Returns how long the last took.
-fn approach(
+pub(crate) fn approach(
     max_freeze: Duration,
     mut pass: impl FnMut() -> Result<Duration>,
     with_remedy: impl Fn(Error) -> Error,
