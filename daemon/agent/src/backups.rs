@@ -6,9 +6,12 @@
 //!  droverd transfer, or the leader ◀────────────────────────────────── agent ◀── restic dump, restic snapshots
 //! ```
 //!
+//! For a backup in parts, restic reads a directory that `droverd transfer` has written, and still no volume: see [`batches`].
+//!
 //! When the leader closes the reply or is lost, all units are stopped, except those of [`restores`].
 
 mod archives;
+mod batches;
 mod progress;
 mod restic;
 pub(crate) mod restores;
@@ -16,11 +19,14 @@ pub(crate) mod restores;
 use crate::inspect::exec;
 use crate::prepare::transfers::{Running, TransferJob, TransferWork, Transfers, forward_bytes, socket_pair};
 use archives::Archives;
-use drover_api::agent::{BackupOrder, BackupSource, BackupTarget, NodeBackup, TransferProgress, TransferReport};
+use batches::Batches;
+pub use batches::{BatchOfParts, WholeBackup};
+use drover_api::agent::{BackupOrder, BackupSource, BackupTarget, NodeBackup, PartsToRead, TransferProgress, TransferReport};
 use drover_api::exec::{Frame, Open};
 use drover_api::restic::Repository;
 use drover_api::restic::errors::{Fault, unread_snapshots};
-use drover_api::restic::{MARK, MASTERS_FILE, MASTERS_REPOSITORY, RETIRED, tag_of_change, tags_of_mark};
+use drover_api::restic::{MARK, MASTERS_FILE, MASTERS_REPOSITORY, RETIRED, directory_of_parts};
+use drover_api::restic::{tag_of_backup, tag_of_change, tags_of_mark, tags_of_parts};
 use drover_core::model::ids::VolumeId;
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::model::volumes::backup::Generation;
@@ -31,6 +37,7 @@ use itertools::Itertools;
 use restic::Restic;
 use restores::Restores;
 use std::convert::Infallible;
+use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -52,12 +59,25 @@ const PRUNE_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 /// The leader stops a stream that makes no progress, so this only bounds the unit.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(7 * 86_400);
 
+/// The directory that restic saves, in the scratch directory of a backup in parts.
+const PARTS_DIRECTORY: &str = "data";
+
 /// One order.
 struct Step<'a> {
     running: &'a Running,
     restic: Restic<'a>,
     /// When the snapshot was complete.
     moment: OnceLock<Instant>,
+}
+
+/// What the mark of a backup records from its order.
+#[derive(Clone, Copy)]
+struct Label<'a> {
+    id: &'a str,
+    /// The leader's time at `started`.
+    now: Timestamp,
+    started: Instant,
+    changed_at: Option<Timestamp>,
 }
 
 /// The order to read an archive into a new directory.
@@ -124,6 +144,15 @@ async fn serve(
     }
 }
 
+impl Label<'_> {
+    /// The tags of the mark, besides the id.
+    fn tags(self, moment: Instant, bytes: u64, archives: usize, is_of_command: bool) -> String {
+        let at = self.now + Millis(moment.saturating_duration_since(self.started).as_millis() as u64);
+        let tags = tags_of_mark(Generation { at, bytes }, archives, is_of_command);
+        [tags].into_iter().chain(self.changed_at.map(tag_of_change)).join(",")
+    }
+}
+
 impl RestoreOrder {
     /// Starts the restore, unless an earlier order has, and sends its reports.
     async fn serve(self, running: Running, restores: Restores) -> TransferReport {
@@ -145,8 +174,8 @@ impl RestoreOrder {
     /// Returns the last report of the unit, unless restic fails first. If an earlier attempt has finished the directory, that is immediately.
     async fn read(self, running: &Running) -> Result<TransferReport, String> {
         let step = Step { running, restic: Restic::new(running, &self.repository, false).await?, moment: OnceLock::new() };
-        let (directory, work) =
-            (running.directory_of(&self.record.id)?, TransferWork::Restore { is_privileged: self.is_privileged });
+        let (directory, is_in_parts) = (running.directory_of(&self.record.id)?, directory_of_parts(&self.file).is_some());
+        let work = TransferWork::Restore { is_privileged: self.is_privileged, is_in_parts };
         let job = TransferJob { directory, work, writers: Vec::new(), record: Some(self.record) };
         let (mut own, of_unit) = socket_pair()?;
         tokio::select! {
@@ -194,22 +223,70 @@ impl Step<'_> {
                 self.restic.run(&arguments.collect_vec(), PRUNE_TIMEOUT).await
             }
             BackupOrder::Save { id, now, changed_at, source } => {
-                self.save(id, *now, *changed_at, source, leader, command).await
+                let label = Label { id, now: *now, started: Instant::now(), changed_at: *changed_at };
+                match source {
+                    BackupSource::Volumes { volumes, max_freeze, parts: Some(to_read) } => {
+                        self.save_parts(label, volumes, *max_freeze, *to_read).await
+                    }
+                    _ => self.save(label, source, leader, command).await,
+                }
             }
             BackupOrder::Read { snapshot, file, target } => self.read(snapshot, file, target, leader).await,
         }
     }
 
+    async fn save_parts(
+        &self,
+        label: Label<'_>,
+        volumes: &[(VolumeId, String)],
+        max_freeze: Millis,
+        to_read: PartsToRead,
+    ) -> Result<(), String> {
+        let names = volumes.iter().map(|(_, name)| name.as_str()).collect_vec();
+        if let Some(name) = names.iter().find(|name| drover_api::check_volume_name(name).is_err()) {
+            return Err(format!("{name:?} is not the name of a volume"));
+        }
+        let work = |further| TransferWork::BackupInParts {
+            further,
+            names: volumes.iter().map(|(_, name)| name.clone()).collect_vec(),
+            max_freeze,
+            is_full: to_read == PartsToRead::All,
+        };
+        let (job, (mut own, of_unit)) = (self.job_for(volumes, work).await?, socket_pair()?);
+        let (directory, tag) = (job.scratch().unwrap_or_default().join(PARTS_DIRECTORY), tag_of_backup(label.id, true));
+        let (restic, host) = (&self.restic, volumes[0].0.stem());
+        let batches = Batches { restic, directory: &directory, names: &names, host, tag: &tag, timeout: STREAM_TIMEOUT };
+        // The unit cleans up while the mark is written.
+        let uploaded = async {
+            let (snapshot, moment, WholeBackup { bytes, consistency, .. }) = batches.serve(&mut own).await?;
+            self.running.report(&TransferReport::Exporting { consistency }).await;
+            let tags =
+                [tag.clone(), label.tags(moment, bytes, names.len(), false), tags_of_parts(&snapshot, volumes)].join(",");
+            self.mark(host, MARK, &tags, &(names.join("\n") + "\n")).await
+        };
+        tokio::try_join!(self.run_transfer(&job, of_unit), uploaded).map(drop)
+    }
+
+    /// The job that reads these volumes. `work` gets the directories of all but the first.
+    async fn job_for(
+        &self,
+        volumes: &[(VolumeId, String)],
+        work: impl FnOnce(Vec<PathBuf>) -> TransferWork,
+    ) -> Result<TransferJob, String> {
+        let directories = volumes.iter().map(|(id, _)| self.running.directory_of(id)).collect::<Result<Vec<_>, _>>()?;
+        let (directory, further) = directories.split_first().ok_or("the order has no volumes")?;
+        let writers = self.running.groups_of_writers().await.map_err(reason_of)?;
+        Ok(TransferJob { directory: directory.clone(), work: work(further.to_vec()), writers, record: None })
+    }
+
     async fn save(
         &self,
-        id: &str,
-        now: Timestamp,
-        changed_at: Option<Timestamp>,
+        label @ Label { id, started, .. }: Label<'_>,
         source: &BackupSource,
         leader: &mut UnixStream,
         command: Option<Result<exec::Unit, String>>,
     ) -> Result<(), String> {
-        let (started, is_of_command) = (Instant::now(), command.is_some());
+        let is_of_command = command.is_some();
         let (mut own, of_unit) = socket_pair()?;
         let file_of = |(id, name): &(VolumeId, String)| (id.stem().to_owned(), format!("{name}.tar"));
         let files = match source {
@@ -218,12 +295,8 @@ impl Step<'_> {
             BackupSource::Leader => vec![(MASTERS_REPOSITORY.to_owned(), MASTERS_FILE.to_owned())],
         };
         match source {
-            BackupSource::Volumes { volumes, max_freeze } => {
-                let directories = volumes.iter().map(|(id, _)| self.running.directory_of(id)).collect::<Result<Vec<_>, _>>()?;
-                let (directory, further) = directories.split_first().ok_or("the order has no volumes")?;
-                let work = TransferWork::Backup { further: further.to_vec(), max_freeze: *max_freeze };
-                let writers = self.running.groups_of_writers().await.map_err(reason_of)?;
-                let job = TransferJob { directory: directory.clone(), work, writers, record: None };
+            BackupSource::Volumes { volumes, max_freeze, .. } => {
+                let job = self.job_for(volumes, |further| TransferWork::Backup { further, max_freeze: *max_freeze }).await?;
                 tokio::try_join!(self.run_transfer(&job, of_unit), self.upload(id, &files, Archives::of_drover(&mut own)))?;
             }
             BackupSource::Command { line, volume: (volume, _), .. } => {
@@ -264,9 +337,8 @@ impl Step<'_> {
         }
         // The archive of a command can have data up to its end.
         let moment = *self.moment.get_or_init(Instant::now);
-        let generation = Generation { at: now + Millis((moment - started).as_millis() as u64), bytes: self.progress().0.bytes };
-        let tags = [format!("backup={id}"), tags_of_mark(generation, files.len(), is_of_command)];
-        let tags = tags.into_iter().chain(changed_at.map(tag_of_change)).join(",");
+        let tags =
+            [tag_of_backup(id, false), label.tags(moment, self.progress().0.bytes, files.len(), is_of_command)].join(",");
         let names = files.iter().map(|(_, file)| format!("{file}\n")).join("");
         self.mark(&files[0].0, MARK, &tags, &names).await
     }
@@ -291,23 +363,23 @@ impl Step<'_> {
                 }
                 Ok(())
             };
-            self.restic.back_up(host, file, &format!("backup={id}"), STREAM_TIMEOUT, write).await?;
+            self.restic.back_up(host, file, &tag_of_backup(id, false), STREAM_TIMEOUT, write).await?;
         }
         Ok(())
     }
 
     async fn read(&self, snapshot: &str, file: &str, target: &BackupTarget, leader: &mut UnixStream) -> Result<(), String> {
         let BackupTarget::Scratch { beside, is_privileged } = target else { return self.dump(snapshot, file, leader).await };
-        let work = TransferWork::Check { is_privileged: *is_privileged };
+        let work = TransferWork::Check { is_privileged: *is_privileged, is_in_parts: directory_of_parts(file).is_some() };
         let job = TransferJob { directory: self.running.directory_of(beside)?, work, writers: Vec::new(), record: None };
         let (mut own, of_unit) = socket_pair()?;
         tokio::try_join!(self.dump(snapshot, file, &mut own), self.run_transfer(&job, of_unit)).map(drop)
     }
 
-    /// Writes a file of a snapshot.
+    /// Writes a file of a snapshot, or a tar archive of the parts for which it stands.
     async fn dump(&self, snapshot: &str, file: &str, to: &mut UnixStream) -> Result<(), String> {
         // Without a lock it works with any credentials, and after a node has died with the lock of a prune.
-        let arguments = ["dump", "--no-lock", "--", snapshot, &format!("/{file}")];
+        let arguments = ["dump", "--no-lock", "--", snapshot, &format!("/{}", directory_of_parts(file).unwrap_or(file))];
         self.restic.read(&arguments, STREAM_TIMEOUT, |from| self.copy(from, to)).await?;
         // Only now, so that the reason of a failure is restic's, and not that the archive is cut off.
         to.shutdown().await.ok();
@@ -330,7 +402,8 @@ impl Step<'_> {
                 }
                 false
             }
-            TransferReport::Exporting { .. } => {
+            // A backup in parts can start again, so only its last batch has the moment.
+            TransferReport::Exporting { .. } if !matches!(job.work, TransferWork::BackupInParts { .. }) => {
                 self.moment.get_or_init(Instant::now);
                 true
             }

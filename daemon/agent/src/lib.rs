@@ -71,6 +71,7 @@ mod streams;
 mod withdrawal;
 
 pub use asked_topics::Asker;
+pub use backups::{BatchOfParts, WholeBackup};
 pub use bridge::{BridgeConfig, BridgeSettings, CONNECTIONS, NodeBridge, of_stopped_containers};
 pub use certificates::certificates_directory;
 pub use config::{AgentConfig, ApiListen, Limits, MetricsListen, ResourceOverrides, host_name};

@@ -38,7 +38,7 @@ mod transfers;
 mod usage;
 mod volume_files;
 
-pub use backups::{BackupOrder, BackupSource, BackupTarget, NodeBackup};
+pub use backups::{BackupOrder, BackupSource, BackupTarget, NodeBackup, PartsToRead};
 pub use contents::{CONTENTS_PATH, content_head, contents_of, split_contents};
 pub use files::{FileEntry, FileError, FileList, FilePage, FileQuery, PAGE_BYTES_MAX, names_in};
 pub use registries::{REGISTRIES_PATH, Registries, RegistryAccess};

@@ -7,10 +7,20 @@
 //! |----------|-------------|--------------------------|----------------------------------------------------------------|
 //! | archive  | `/NAME.tar` | the lasting id of its volume | `backup=ID`                                                |
 //! | mark     | `/complete` | that of the first archive | `backup=ID`, `complete`, `at=MS`, `bytes=N`, `archives=N`, `cmd`, `changed=MS` |
+//!
+//! A backup *in parts* has one snapshot for all volumes. It has a directory `/NAME` for each, whose files are the parts of the archive, in
+//! the order of their names. The same backup may have other snapshots, its *drafts*, which were only parents. The tag `parts=ID` takes the
+//! place of `backup=ID`, so 0.2.0 neither lists nor removes any of them. Its mark has these tags too:
+//!
+//! | Tag                | Meaning                                                |
+//! |--------------------|--------------------------------------------------------|
+//! | `snapshot=ID`      | the beginning of the id of the snapshot with the parts |
+//! | `volume=HOST:NAME` | for each volume, its lasting id and its name           |
 
 pub mod errors;
 
 use crate::drover::ValidationError;
+use drover_core::model::ids::VolumeId;
 use drover_core::model::time::Timestamp;
 use drover_core::model::volumes::backup::{BackupSubject, Generation};
 use itertools::Itertools;
@@ -30,6 +40,10 @@ pub const MARK: &str = "complete";
 
 /// The file and the tag of a snapshot which says that newer backups of the masters have another recovery key.
 pub const RETIRED: &str = "retired";
+
+/// Follows the name of a volume in the [file](Snapshot::file) of an archive in parts. No snapshot has such a path, so an agent of 0.2.0
+/// cannot mistake the parts for the archive.
+const PARTS_SUFFIX: &str = "/parts";
 
 /// The variables that restic may get. Others could make it run a program or read a file of the node.
 const VARIABLES: [&str; 13] = [
@@ -106,8 +120,10 @@ pub struct Backup {
     pub changed_at: Option<Timestamp>,
     /// Its mark, if it has one.
     marks: Vec<Snapshot>,
-    /// Its archives.
+    /// Its archives. Those in parts have the same id.
     pub archives: Vec<Snapshot>,
+    /// The snapshots of a backup in parts that its mark does not name.
+    drafts: Vec<Snapshot>,
 }
 
 /// The name of a subject's repository. The hash distinguishes `/shop/db` from `/shop-db`.
@@ -128,6 +144,22 @@ pub fn tags_of_mark(Generation { at, bytes }: Generation, archives: usize, is_of
     format!("{MARK},at={},bytes={bytes},archives={archives}{}", at.0, if is_of_command { ",cmd" } else { "" })
 }
 
+/// The tag of all snapshots of a backup.
+pub fn tag_of_backup(id: &str, is_in_parts: bool) -> String {
+    format!("{}={id}", if is_in_parts { "parts" } else { "backup" })
+}
+
+/// The further tags of the mark of a backup in parts. `volumes`: their ids and names.
+pub fn tags_of_parts(snapshot: &str, volumes: &[(VolumeId, String)]) -> String {
+    let volumes = volumes.iter().map(|(id, name)| format!("volume={}:{name}", id.stem()));
+    [format!("snapshot={snapshot}")].into_iter().chain(volumes).join(",")
+}
+
+/// The directory in its snapshot, if the [file](Snapshot::file) of an archive stands for parts.
+pub fn directory_of_parts(file: &str) -> Option<&str> {
+    file.strip_suffix(PARTS_SUFFIX)
+}
+
 /// The tag of a mark for [`Backup::changed_at`].
 pub fn tag_of_change(at: Timestamp) -> String {
     format!("changed={}", at.0)
@@ -143,19 +175,36 @@ pub fn backups(json: &[u8]) -> Result<Vec<Backup>, String> {
         serde_json::from_slice(json).map_err(|error| format!("restic's list of snapshots is invalid: {error}"))?;
     let mut by_id: BTreeMap<String, Vec<Snapshot>> = BTreeMap::new();
     for snapshot in snapshots.into_iter().flatten() {
-        if let Some(id) = snapshot.value("backup") {
+        if let Some(id) = snapshot.value("backup").or_else(|| snapshot.value("parts")) {
             by_id.entry(id).or_default().push(snapshot);
         }
     }
     let backups = by_id.into_iter().map(|(id, snapshots)| {
-        let (marks, archives): (Vec<Snapshot>, Vec<Snapshot>) = snapshots.into_iter().partition(|one| one.has(MARK));
+        let (marks, others): (Vec<Snapshot>, Vec<Snapshot>) = snapshots.into_iter().partition(|one| one.has(MARK));
+        let (mut drafts, mut archives): (Vec<Snapshot>, Vec<Snapshot>) =
+            others.into_iter().partition(|one| one.value::<String>("parts").is_some());
+        archives.extend(marks.first().and_then(|mark| take_parts(mark, &mut drafts)).unwrap_or_default());
         let mark = marks.first().filter(|mark| mark.value("archives") == Some(archives.len()) && !archives.is_empty());
         let generation =
             mark.and_then(|mark| Some(Generation { at: Timestamp(mark.value("at")?), bytes: mark.value("bytes")? }));
         let changed_at = mark.and_then(|mark| mark.value("changed")).map(Timestamp);
-        Backup { id, generation, is_of_command: marks.iter().any(|mark| mark.has("cmd")), changed_at, marks, archives }
+        Backup { id, generation, is_of_command: marks.iter().any(|mark| mark.has("cmd")), changed_at, marks, archives, drafts }
     });
     Ok(backups.sorted_by_key(|backup| std::cmp::Reverse(backup.generation.map(|generation| generation.at))).collect_vec())
+}
+
+/// Takes the snapshot that a mark names out of `drafts`. Returns it once for each volume, with the host and the file of that volume.
+fn take_parts(mark: &Snapshot, drafts: &mut Vec<Snapshot>) -> Option<Vec<Snapshot>> {
+    let id = mark.value::<String>("snapshot").filter(|id| !id.is_empty())?;
+    let index = drafts.iter().positions(|draft| draft.id.starts_with(&id)).exactly_one().ok()?;
+    let (whole, volumes) =
+        (drafts.remove(index), mark.tags.iter().filter_map(|tag| tag.strip_prefix("volume=")?.split_once(':')));
+    let archive = |(host, name): (&str, &str)| Snapshot {
+        hostname: host.to_owned(),
+        paths: vec![format!("/{name}{PARTS_SUFFIX}")],
+        ..whole.clone()
+    };
+    Some(volumes.map(archive).collect_vec())
 }
 
 /// Whether the same output has the snapshot [`RETIRED`], and no backup after it. A cluster that was restored with the former key makes some.
@@ -187,16 +236,22 @@ impl Backup {
         self.marks.is_empty() || self.archives.is_empty()
     }
 
-    /// All of its snapshots. The mark is first, so that a removal which is interrupted leaves an incomplete backup.
+    /// All of its snapshots. The mark is first, so that a removal which is interrupted leaves an incomplete backup. One with parts is
+    /// repeated for each volume.
     pub fn snapshots(&self) -> impl Iterator<Item = &Snapshot> {
-        self.marks.iter().chain(&self.archives)
+        self.marks.iter().chain(&self.archives).chain(&self.drafts)
     }
 }
 
 impl Snapshot {
-    /// The name of its only file.
+    /// The name of its only file, or what stands for the [parts](directory_of_parts) of an archive.
     pub fn file(&self) -> &str {
         self.paths.first().map_or("", |path| path.trim_start_matches('/'))
+    }
+
+    /// The name of the volume whose archive it has.
+    pub fn volume(&self) -> Option<&str> {
+        directory_of_parts(self.file()).or_else(|| self.file().strip_suffix(".tar"))
     }
 
     fn has(&self, tag: &str) -> bool {
@@ -350,6 +405,28 @@ mod tests {
             assert_eq!(newest(&found, at).map(|(_, generation)| generation.at.0), expected);
         }
         assert_eq!(backups(b"null\n"), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn a_backup_in_parts_is_the_snapshot_that_its_mark_names() {
+        let tag = tag_of_backup("b", true);
+        let volumes = [(VolumeId::new("one"), "data".to_owned()), (VolumeId::new("two"), "log".to_owned())];
+        let generation = Generation { at: Timestamp(5), bytes: 1 };
+        let tags = [tag.clone(), tags_of_mark(generation, 2, false), tags_of_parts("bb", &volumes)].join(",");
+        // 0.2.0 only sees snapshots with this tag.
+        assert!(!tags.contains("backup="));
+        let mark = json!({"id": "mm", "hostname": "one", "tags": tags.split(',').collect_vec()});
+        let [draft, whole] =
+            ["aa11", "bb22"].map(|id| json!({"id": id, "hostname": "one", "paths": ["/tmp/data"], "tags": [tag]}));
+        let only = |list: serde_json::Value| backups(list.to_string().as_bytes()).unwrap().into_iter().exactly_one().unwrap();
+        let backup = only(json!([draft, whole, mark]));
+        let archives = backup.archives.iter().map(|one| (one.id.as_str(), one.hostname.as_str(), one.volume()));
+        assert_eq!(archives.collect_vec(), [("bb22", "one", Some("data")), ("bb22", "two", Some("log"))]);
+        assert_eq!(backup.snapshots().map(|one| &one.id).dedup().join(" "), "mm bb22 aa11");
+        assert_eq!((backup.generation, backup.is_useless()), (Some(generation), false));
+        for incomplete in [json!([draft, whole]), json!([draft, mark])].map(only) {
+            assert_eq!((incomplete.generation, incomplete.is_useless(), incomplete.snapshots().count()), (None, true, 2));
+        }
     }
 
     #[test]

@@ -6,4 +6,5 @@ pub mod download;
 pub mod exec;
 pub mod image;
 pub mod transfer;
+mod transfer_parts;
 pub mod volume;

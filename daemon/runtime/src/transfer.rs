@@ -4,13 +4,14 @@
 //! Standard input and output are one socket for the bytes. Standard error is a socket for the reports, and the process exits when
 //! the agent closes that. The work is done by [`drover_volumes`], which can be killed at any time.
 
+use crate::transfer_parts::{self, read_archive};
 use crate::volume::{beside, quota, write_record};
 use drover_agent::{STARTED_SUFFIX, TransferJob, TransferWork};
 use drover_api::agent::{CopiedVolume, TransferOrder, TransferProgress, TransferReport};
 use drover_api::exec::{Frame, PAYLOAD_BYTES_MAX};
 use drover_core::node::unit::VolumeRecord;
 use drover_transport::batch::write_line;
-use drover_volumes::{Error, ImportRules, Numbers, Progress, RoundTarget, Source, Stage};
+use drover_volumes::{Backup, Error, ImportRules, Numbers, Progress, RoundTarget, Source, Stage};
 use std::io::{BufRead, BufReader, Write};
 use std::net::Shutdown;
 use std::os::fd::AsFd;
@@ -126,14 +127,24 @@ fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> 
         TransferWork::Backup { ref further, .. } => {
             export(further, &mut Framed(stream), &|| _ = { stream }.write_all(&Frame::Exit(0).encode()))
         }
-        TransferWork::Restore { is_privileged } => {
-            drover_volumes::import(directory, ImportRules { size: None, is_privileged }, &mut stream, &PROGRESS)
+        TransferWork::BackupInParts { ref further, ref names, is_full, .. } => {
+            let (volumes, saved) = ([std::slice::from_ref(directory), further].concat(), beside(directory, ".saved"));
+            // An upload can precede the freeze, and a task can be replaced meanwhile.
+            let may_be_written = !writers.is_empty() || volumes.iter().any(|volume| beside(volume, STARTED_SUFFIX).exists());
+            let source =
+                Source { volumes: &volumes, present_writers: source.present_writers.filter(|_| may_be_written), ..source };
+            transfer_parts::back_up(&Backup { source, names, saved: &saved, is_full }, stream, &announce, &PROGRESS)
         }
+        TransferWork::Restore { is_privileged, is_in_parts } => read_archive(stream, is_in_parts, |archive| {
+            drover_volumes::import(directory, ImportRules { size: None, is_privileged }, archive, &PROGRESS)
+        }),
         TransferWork::Verify => drover_volumes::verify(directory, &mut stream, &PROGRESS),
-        TransferWork::Check { is_privileged } => {
+        TransferWork::Check { is_privileged, is_in_parts } => {
             // A power failure may have left the last one.
             drover_volumes::clean_up_snapshot(&scratch)?;
-            drover_volumes::import(&scratch.join("check"), ImportRules { size: None, is_privileged }, &mut stream, &PROGRESS)
+            read_archive(stream, is_in_parts, |archive| {
+                drover_volumes::check_archive(&scratch, ImportRules { size: None, is_privileged }, archive, &PROGRESS)
+            })
         }
     };
     report(&match result {

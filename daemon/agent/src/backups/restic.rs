@@ -42,6 +42,9 @@ const FOR_DIRECTORY: u64 = 1 << 1;
 /// CAP_SYS_TTY_CONFIG, which no task can have. So a task that runs as root cannot read the environment in `/proc`.
 const GUARD: u64 = 1 << 26;
 
+/// Where restic sees the directory that it saves, in its own `/tmp`.
+const VIEW: &str = "/tmp/parts";
+
 /// No destination may be at or below these.
 const SYSTEM_DIRECTORIES: [&str; 14] =
     ["/bin", "/boot", "/dev", "/etc", "/home", "/lib", "/nix", "/proc", "/root", "/run", "/sys", "/tmp", "/usr", "/var/tmp"];
@@ -56,7 +59,8 @@ pub(super) struct Restic<'a> {
     /// The file with its variables. Every user can read the properties of a unit.
     environment: String,
     pub(super) progress: Progress,
-    last_fault: Mutex<Fault>,
+    /// The exit status and the standard error of the last command, if that has failed.
+    last_failure: Mutex<(i32, String)>,
 }
 
 impl<'a> Restic<'a> {
@@ -87,8 +91,8 @@ impl<'a> Restic<'a> {
         }
         let program = programs::find("restic", None)?.to_string_lossy().into_owned();
         let file = EnvironmentFile::new(format!("{}/restic-{}", facts.runtime, running.name), &repository.variables());
-        let (commands, progress, last_fault) = Default::default();
-        let restic = Self { running, access, program, commands, environment: file.path, progress, last_fault };
+        let (commands, progress, last_failure) = Default::default();
+        let restic = Self { running, access, program, commands, environment: file.path, progress, last_failure };
         // The directory is in memory.
         let created = std::fs::File::options().write(true).create_new(true).mode(0o600).open(&restic.environment);
         let written = created.and_then(|mut created| created.write_all(file.content.as_bytes()));
@@ -97,7 +101,12 @@ impl<'a> Restic<'a> {
 
     /// Why the last command has failed.
     pub(super) fn last_fault(&self) -> Fault {
-        *self.last_fault.lock().unwrap_or_else(PoisonError::into_inner)
+        Fault::of(&self.last_failure().1)
+    }
+
+    /// Its exit status and its standard error, which may have credentials.
+    pub(super) fn last_failure(&self) -> (i32, String) {
+        self.last_failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Fails if the destination is a directory on the mount of the node's system or of its data.
@@ -142,7 +151,18 @@ impl<'a> Restic<'a> {
         timeout: Duration,
         read: impl FnOnce(UnixStream) -> F,
     ) -> Result<String, String> {
-        self.with_stream(arguments, 1, timeout, read).await
+        self.with_stream(None, arguments, 1, timeout, read).await
+    }
+
+    /// The same in a directory, which it can read.
+    pub(super) async fn read_in<F: Future<Output = Result<(), String>>>(
+        &self,
+        directory: &Path,
+        arguments: &[&str],
+        timeout: Duration,
+        read: impl FnOnce(UnixStream) -> F,
+    ) -> Result<String, String> {
+        self.with_stream(Some(directory), arguments, 1, timeout, read).await
     }
 
     /// Saves what `write` writes before it drops the stream, also if that then fails.
@@ -156,19 +176,20 @@ impl<'a> Restic<'a> {
     ) -> Result<(), String> {
         let options = [format!("--host={host}"), format!("--stdin-filename={file}"), format!("--tag={tags}")];
         let arguments = ["backup", "--quiet", "--stdin"].into_iter().chain(options.iter().map(String::as_str));
-        self.with_stream(&arguments.collect_vec(), 0, timeout, write).await.map(drop)
+        self.with_stream(None, &arguments.collect_vec(), 0, timeout, write).await.map(drop)
     }
 
     /// `descriptor`: 0 for the standard input, 1 for the output.
     async fn with_stream<F: Future<Output = Result<(), String>>>(
         &self,
+        directory: Option<&Path>,
         arguments: &[&str],
         descriptor: usize,
         timeout: Duration,
         talk: impl FnOnce(UnixStream) -> F,
     ) -> Result<String, String> {
-        let set_fault = |fault| *self.last_fault.lock().unwrap_or_else(PoisonError::into_inner) = fault;
-        set_fault(Fault::Other);
+        let set_failure = |failure| *self.last_failure.lock().unwrap_or_else(PoisonError::into_inner) = failure;
+        set_failure((0, String::new()));
         let (own, of_unit) = socket_pair()?;
         let (output, pipe) = Output::new().map_err(|error| format!("a pipe cannot be created: {error}"))?;
         let name = {
@@ -177,7 +198,7 @@ impl<'a> Restic<'a> {
             self.unit(commands.len())
         };
         let unit = async {
-            let (properties, mut streams) = (self.properties(arguments, timeout), [None, None, Some(pipe.as_fd())]);
+            let (properties, mut streams) = (self.properties(directory, arguments, timeout), [None, None, Some(pipe.as_fd())]);
             streams[descriptor] = Some(of_unit.as_fd());
             let run = self.running.systemd.run_with_streams(&name, &properties, streams);
             let watch = |errors: &[u8]| {
@@ -188,7 +209,12 @@ impl<'a> Restic<'a> {
                 }
             };
             let (result, output) = output.keeping(OUTPUT_BYTES_MAX).watching(run, watch).await;
-            let what = match result.map_err(|error| error_chain(&error))? {
+            let result = result.map_err(|error| error_chain(&error))?;
+            let status = match &result {
+                RunResult::Failed(unit) if unit.result == "exit-code" => unit.exec_main_status,
+                _ => 0,
+            };
+            let what = match result {
                 // `talk` sees the end only now, so the reason of a failure is always restic's.
                 RunResult::Succeeded => {
                     return of_unit.shutdown(Shutdown::Both).map(|()| output).map_err(|error| error.to_string());
@@ -202,7 +228,7 @@ impl<'a> Restic<'a> {
                 RunResult::Failed(_) => "has failed".to_owned(),
                 RunResult::Cancelled(_) | RunResult::Exists => "was stopped".to_owned(),
             };
-            set_fault(Fault::of(&output));
+            set_failure((status, output.clone()));
             // These only open the repository.
             let command = if matches!(arguments[0], "unlock" | "cat") { String::new() } else { format!(" {}", arguments[0]) };
             Err(format!("restic{command} {what}: {}", self.access.reason(&output)).trim_end_matches([':', ' ']).to_owned())
@@ -239,7 +265,7 @@ impl<'a> Restic<'a> {
         format!("droverd-restic-{}-{number}.service", self.running.name)
     }
 
-    fn properties(&self, arguments: &[&str], timeout: Duration) -> Vec<(String, PropertyValue)> {
+    fn properties(&self, shown: Option<&Path>, arguments: &[&str], timeout: Duration) -> Vec<(String, PropertyValue)> {
         use PropertyValue as V;
         let (facts, text) = (self.running.facts(), |text: &str| V::Text(text.to_owned()));
         let words = [self.program.as_str(), "--no-cache"].into_iter().chain(arguments.iter().copied()).map(str::to_owned);
@@ -279,6 +305,12 @@ impl<'a> Restic<'a> {
             );
             let (own, skeleton) = ([facts.data_dir.as_str(), &facts.runtime], format!("{}/{SKELETON}", facts.runtime));
             sandbox::hide(&mut all, &BTreeMap::new(), &own, &skeleton);
+        }
+        if let Some(mut shown) = shown.map(|shown| shown.to_string_lossy().into_owned()) {
+            if let Some(V::Binds(binds)) = all.get_mut("BindReadOnlyPaths") {
+                binds.push((std::mem::replace(&mut shown, VIEW.to_owned()), VIEW.to_owned(), false));
+            }
+            all.insert("WorkingDirectory".to_owned(), V::Text(shown));
         }
         all.into_iter().collect_vec()
     }

@@ -92,15 +92,32 @@ pub enum TransferWork {
         /// How long their writers may be frozen.
         max_freeze: Millis,
     },
+    /// Backs up several volumes at one moment, and asks for the upload of each [batch](crate::BatchOfParts).
+    BackupInParts {
+        /// The directories of the other volumes.
+        further: Vec<PathBuf>,
+        /// The names of all volumes.
+        names: Vec<String>,
+        /// How long their writers may be frozen.
+        max_freeze: Millis,
+        /// Whether it reads all files.
+        is_full: bool,
+    },
     /// Imports an archive into its [scratch directory](TransferJob::scratch).
     Check {
         /// Whether the archive may contain files that grant privileges.
         is_privileged: bool,
+        /// Whether it gets a tar archive of the archive's parts.
+        #[serde(default)]
+        is_in_parts: bool,
     },
     /// Imports an archive whatever its size is: where `size` is not enforced, the volume may have had more.
     Restore {
         /// As for a check.
         is_privileged: bool,
+        /// Whether it gets a tar archive of the archive's parts.
+        #[serde(default)]
+        is_in_parts: bool,
     },
     /// Reads the archive of a `cmd`, and fails unless it could be restored.
     Verify,
@@ -136,6 +153,7 @@ impl TransferJob {
             self.work,
             TransferWork::Order(TransferOrder::Export | TransferOrder::Snapshot { .. } | TransferOrder::SendRound { .. })
                 | TransferWork::Backup { .. }
+                | TransferWork::BackupInParts { .. }
                 | TransferWork::Check { .. }
         );
         has_one.then(|| self.directory.with_added_extension(self.kind()))
@@ -145,7 +163,8 @@ impl TransferJob {
     pub fn max_freeze(&self) -> Duration {
         match self.work {
             TransferWork::Order(TransferOrder::Snapshot { max_freeze, .. } | TransferOrder::SendRound { max_freeze, .. })
-            | TransferWork::Backup { max_freeze, .. } => max_freeze.to_duration(),
+            | TransferWork::Backup { max_freeze, .. }
+            | TransferWork::BackupInParts { max_freeze, .. } => max_freeze.to_duration(),
             _ => EXPORT_FREEZE_MAX,
         }
     }
@@ -165,7 +184,7 @@ impl TransferJob {
             TransferWork::Order(TransferOrder::Import { .. }) | TransferWork::Restore { .. } => "import",
             TransferWork::Verify => "verify",
             // They take turns, and each removes what a power failure has left of the other.
-            TransferWork::Backup { .. } | TransferWork::Check { .. } => "backup",
+            TransferWork::Backup { .. } | TransferWork::BackupInParts { .. } | TransferWork::Check { .. } => "backup",
         }
     }
 }

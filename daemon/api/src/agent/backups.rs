@@ -59,7 +59,7 @@ pub enum BackupOrder {
     Read {
         /// The id of its snapshot.
         snapshot: String,
-        /// The name of its file.
+        /// The name of its [file](crate::restic::Snapshot::file).
         file: String,
         /// Where it goes.
         target: BackupTarget,
@@ -76,6 +76,9 @@ pub enum BackupSource {
         volumes: Vec<(VolumeId, String)>,
         /// How long their writers may be frozen.
         max_freeze: Millis,
+        /// Set for a backup in [parts](crate::restic). Agents of 0.2.0 ignore it, and send archives.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        parts: Option<PartsToRead>,
     },
     /// A command in a task.
     Command {
@@ -88,6 +91,16 @@ pub enum BackupSource {
     },
     /// The leader, with the encrypted archive of the masters.
     Leader,
+}
+
+/// Which files a node reads for a backup in parts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum PartsToRead {
+    /// Those that have changed since its last backup, if the repository still has that.
+    Changed,
+    /// All of them.
+    All,
 }
 
 /// Where an archive is restored.

@@ -11,6 +11,8 @@ pub enum Fault {
     Missing,
     /// The repository has another password.
     WrongPassword,
+    /// Another restic has locked the repository, or has left its lock.
+    Locked,
     /// Any other failure.
     #[default]
     #[serde(other)]
@@ -23,6 +25,7 @@ impl Fault {
         match cause(output) {
             cause if cause == MISSING => Self::Missing,
             cause if cause.contains("wrong password") => Self::WrongPassword,
+            _ if output.contains("repository is already locked") => Self::Locked,
             _ => Self::Other,
         }
     }

@@ -2,6 +2,7 @@
 
 use crate::model::cluster::ability::Ability;
 use crate::model::cluster::agent::Agent;
+use crate::model::cluster::feature::Feature;
 use crate::model::ids::AppId;
 use crate::model::time::{Millis, Timestamp, clock_was_set_back};
 use crate::model::volumes::backup::{
@@ -65,6 +66,16 @@ impl Kind {
 /// The nodes that can run restic.
 pub fn able_nodes(state: &ClusterState) -> impl Iterator<Item = &Agent> {
     state.agents.values().filter(|agent| agent.is_up() && agent.info.can(Ability::Backups))
+}
+
+/// Whether new backups of volumes are in parts. Until then they have the form that each master lists, and each node restores.
+pub fn are_in_parts(state: &ClusterState) -> bool {
+    state.has(Feature::BackupParts) && able_nodes(state).all(|agent| agent.info.can(Ability::BackupParts))
+}
+
+/// Whether the next backup of a subject must take nothing over from the last, because a check of that has failed.
+pub fn must_read_all(record: &BackupRecord) -> bool {
+    record.check_failure.as_ref().is_some_and(|failure| Some(failure.at) >= record.saved_at)
 }
 
 /// The node that backs up a subject now.

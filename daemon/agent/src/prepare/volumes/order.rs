@@ -64,7 +64,7 @@ pub enum VolumeUser {
 }
 
 /// Suffixes of all files and directories that can belong to a volume, after the name of its own directory.
-pub const VOLUME_SUFFIXES: [&str; 16] = [
+pub const VOLUME_SUFFIXES: [&str; 17] = [
     "",
     ".deleted",
     ".partial",
@@ -75,6 +75,7 @@ pub const VOLUME_SUFFIXES: [&str; 16] = [
     ".known",
     ".export",
     ".backup",
+    ".saved",
     ".seeding",
     STARTED_SUFFIX,
     FILES_SUFFIX,

@@ -44,6 +44,8 @@ pub enum Ability {
     Backups,
     /// It only creates a repository of restic that is missing. No task needs this.
     SafeRepositories,
+    /// It makes and reads backups in parts. No task needs this.
+    BackupParts,
     /// It pulls with the cluster's settings for registries. No task needs this.
     RegistrySettings,
     /// It changes to a new authority. No task needs this.
@@ -116,7 +118,7 @@ macro_rules! named {
     };
 }
 
-named!(PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", LocalCopies "local-copies", Backups "backups", SafeRepositories "safe-repositories", Rotations "rotations", RegistrySettings "registry-settings", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", RouteVersions "route-versions", PortChecks "port-checks", ConfirmedSettling "confirmed-settling", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
+named!(PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", LocalCopies "local-copies", Backups "backups", SafeRepositories "safe-repositories", BackupParts "backup-parts", Rotations "rotations", RegistrySettings "registry-settings", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", RouteVersions "route-versions", PortChecks "port-checks", ConfirmedSettling "confirmed-settling", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -160,6 +162,7 @@ impl fmt::Display for Ability {
             Self::Rotations => ("rotations", "them"),
             Self::RegistrySettings => ("settings for registries", "them"),
             Self::Backups | Self::SafeRepositories => ("backups", "them"),
+            Self::BackupParts => ("backups in parts", "them"),
             Self::SharedDirectories => ("volumes without an image", "them"),
             Self::ExecutorImages => ("executors in images", "them"),
             Self::Downloads => ("downloads", "them"),

@@ -254,6 +254,8 @@ pub enum Feature {
     PortsOnRequest,
     /// The state records which changes the masters' backup lacks, and which backups an operator has cancelled.
     PromptBackups,
+    /// Backups are in parts, which earlier masters do not list.
+    BackupParts,
     /// Agents report that their machine shuts down, while its tasks still run.
     Withdrawals,
     /// Agents report the routed ports on which an instance does not listen yet.
@@ -318,7 +320,7 @@ impl Feature {
             AppAddresses | Systems | Closures | SecretTemplates => 13,
             Ends | RestartLimits | Reruns => 14,
             Withdrawals | PortChecks | ConfirmedSettling => 14,
-            PromptBackups | FailureCauses | Restores => 14,
+            PromptBackups | BackupParts | FailureCauses | Restores => 14,
         }
     }
 }

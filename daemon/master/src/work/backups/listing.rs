@@ -66,7 +66,7 @@ pub(crate) fn is_own(state: &ClusterState, backup: &Backup) -> bool {
 
 /// The ids of all their snapshots.
 pub(super) fn snapshots_of<'a>(backups: impl Iterator<Item = &'a Backup>) -> Vec<String> {
-    backups.flat_map(Backup::snapshots).map(|snapshot| snapshot.id.clone()).collect_vec()
+    backups.flat_map(Backup::snapshots).map(|snapshot| snapshot.id.clone()).dedup().collect_vec()
 }
 
 pub(super) fn set_generations(record: &mut BackupRecord, backups: &[Backup]) {
@@ -113,15 +113,17 @@ mod tests {
         ];
         let snapshots = stored.iter().enumerate().flat_map(|(id, (at, hosts))| {
             let snapshot = move |host: &str, tags: String| {
-                json!({"id": id.to_string(), "hostname": host, "tags": format!("backup={id},{tags}").split(',').collect_vec()})
+                let own = format!("{id}{}", if tags.is_empty() { host } else { "" });
+                json!({"id": own, "hostname": host, "tags": format!("backup={id},{tags}").split(',').collect_vec()})
             };
-            let mark = at.map(|at| snapshot(&hosts[..4], restic::tags_of_mark(generation(at), hosts.split(' ').count(), false)));
+            let mark =
+                at.map(|at| snapshot(&hosts[..4], restic::tags_of_mark(generation(at), hosts.split(' ').count(), false)));
             hosts.split(' ').map(move |host| snapshot(host, String::new())).chain(mark)
         });
         let backups = restic::backups(json!(snapshots.collect_vec()).to_string().as_bytes()).unwrap();
         let keep = Keep { within: Millis(0), daily: 0, monthly: 0 };
         let subject = BackupSubject::Instance { owner: VolumeOwner::App(AppId::parse("/db").unwrap()), instance: 0 };
-        assert_eq!(to_forget(&subject, &backups, generation(4), &["data", "log"], keep), ["3", "3", "4"]);
+        assert_eq!(to_forget(&subject, &backups, generation(4), &["data", "log"], keep), ["3", "3data", "4data"]);
     }
 
     #[test]

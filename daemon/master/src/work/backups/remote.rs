@@ -12,6 +12,7 @@ use drover_core::model::cluster::ability::Ability;
 use drover_core::model::cluster::agent::{Agent, AgentInfo};
 use drover_core::model::volumes::backup::BackupSubject;
 use drover_transport::client::{Body, empty};
+use futures_util::FutureExt;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -25,6 +26,14 @@ pub(crate) struct Remote {
     node: Arc<AgentInfo>,
     repository: Repository,
     obstacle: watch::Sender<Option<String>>,
+}
+
+/// Fails if a node is too old for the archive with this file.
+pub(crate) fn check_reader(node: &AgentInfo, file: &str) -> Result<(), String> {
+    match restic::directory_of_parts(file) {
+        Some(_) if !node.can(Ability::BackupParts) => Err(format!("node {} lacks {}", node.host, Ability::BackupParts)),
+        _ => Ok(()),
+    }
 }
 
 impl Remote {
@@ -76,6 +85,24 @@ impl Remote {
         }
         self.test_reads(vault).await.map_err(|error| error.to_string())?;
         self.order(BackupOrder::Open { may_be_empty: false, must_exist: false }).await
+    }
+
+    /// Runs `save` in a repository that is [open](Self::open_or_create). If that `is_expected` to need nothing, both run together, because
+    /// each start of restic takes half a second.
+    pub(super) async fn open_for<T, F: Future<Output = Result<T, TransferError>>>(
+        &self,
+        vault: &Vault,
+        is_expected: bool,
+        save: impl Fn() -> F,
+    ) -> Result<T, String> {
+        if is_expected {
+            match tokio::try_join!(self.unlock(false), save().map(Ok::<_, TransferError>))? {
+                (false, Err(_)) | (_, Err(TransferError::Repository(Fault::Locked, _))) => {}
+                (_, saved) => return Ok(saved?),
+            }
+        }
+        self.open_or_create(vault).await?;
+        Ok(save().await?)
     }
 
     /// Reads a repository of the masters, of which a destination has one from its set-up. Only then is another one missing when the
@@ -174,6 +201,9 @@ impl Remote {
         progress: &watch::Sender<TransferProgress>,
         output: impl FnMut(&[u8]) -> Result<(), String>,
     ) -> Result<Option<String>, TransferError> {
+        if let BackupOrder::Read { file, .. } = &order {
+            check_reader(&self.node, file).map_err(TransferError::Failed)?;
+        }
         let backup = NodeBackup { repository: self.repository.clone(), order };
         self.agents.run_backup(&self.node, backup, input, progress, &self.obstacle, output).await
     }

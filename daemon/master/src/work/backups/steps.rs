@@ -7,9 +7,9 @@ use super::operation::Operation;
 use super::remote::Remote;
 use super::vault::Vault;
 use crate::clock;
-use drover_api::agent::{BackupOrder, BackupSource};
+use drover_api::agent::{BackupOrder, BackupSource, PartsToRead};
 use drover_api::restic::{MASTERS_REPOSITORY, is_made_at};
-use drover_core::decide::backups::{Kind, checking_node, node_of};
+use drover_core::decide::backups::{Kind, are_in_parts, checking_node, must_read_all, node_of};
 use drover_core::model::tasks::task::TaskState;
 use drover_core::model::volumes::backup::{BackupChange, BackupFailure, BackupRecord, BackupSubject, MAX_FREEZE_DEFAULT};
 use drover_core::state::ClusterState;
@@ -66,24 +66,33 @@ impl Backups {
         record: &mut BackupRecord,
     ) -> Result<(), String> {
         let (subject, progress) = (&operation.request.subject, watch::Sender::default());
-        remote.open_or_create(vault).await?;
         operation.count(&progress);
-        let (now, source) = (clock::now(), source_of(state, subject));
+        let source = source_of(state, record);
         let has_command = matches!(source, BackupSource::Command { .. });
         let id = new_id(state, &operation.request.id);
-        // Before the snapshot of the masters, which then has at least these changes.
-        let (changed_at, up_to) = self.consensus.read(|state| (state.last_change(), state.backups.changed_at));
-        let order = BackupOrder::Save { id: id.clone(), now, changed_at, source };
-        let saved = match subject {
+        let order = |changed_at| BackupOrder::Save { id: id.clone(), now: clock::now(), changed_at, source: source.clone() };
+        let (saved, up_to) = match subject {
             BackupSubject::Masters => {
+                remote.open_or_create(vault).await?;
+                // Before the snapshot of the masters, which then has at least these changes.
+                let (changed_at, up_to) = self.consensus.read(|state| (state.last_change(), state.backups.changed_at));
+                let order = order(changed_at);
                 let (archive, sealing) = self.archive_of_masters(&vault.key).await?;
-                tokio::try_join!(sealing, remote.stream(order, archive, &progress, |_| Ok(()))).map(|((), saved)| saved)
+                let saved = tokio::try_join!(sealing, remote.stream(order, archive, &progress, |_| Ok(())));
+                (saved.map(|((), saved)| saved), up_to)
             }
-            // A `cmd` that hangs ends when a user corrects it.
-            BackupSubject::Instance { .. } => tokio::select! {
-                saved = remote.stream(order, empty(), &progress, |_| Ok(())) => saved,
-                why = self.transfers.wait_for(|now| changed_policy(state, now, subject)) => Err(why),
-            },
+            BackupSubject::Instance { .. } => {
+                // A `cmd` must not run in vain.
+                let is_expected = !has_command && record.saved_at.is_some() && record.failure.is_none();
+                let last_change = || self.consensus.read(|state| state.last_change());
+                let save = || remote.run(order(last_change()), empty(), &progress, |_| Ok(()));
+                // A `cmd` that hangs ends when a user corrects it.
+                let saved = tokio::select! {
+                    saved = remote.open_for(vault, is_expected, save) => saved,
+                    why = self.transfers.wait_for(|now| changed_policy(state, now, subject)) => Err(why),
+                };
+                (saved, None)
+            }
         };
         // A destination that has refused the last removal would only get more by another.
         let has_leftovers = saved.is_err() && progress.borrow().bytes > LEFTOVER_BYTES_MAX && record.prune_error.is_none();
@@ -115,7 +124,7 @@ impl Backups {
         (record.saved_at, record.failure, record.prune_error) = (Some(made.at), None, doubt);
         let version = state.volumes_to_back_up(subject).iter().filter_map(|volume| volume.version).max();
         record.versions.extend(version.map(|version| (made.at, version)));
-        record.saved_up_to = up_to.filter(|_| *subject == BackupSubject::Masters);
+        record.saved_up_to = up_to;
 
         // Also those for placement, which the backups of 0.2.0 have.
         let volumes = subject.owner().into_iter().flat_map(|owner| state.volumes_of(owner));
@@ -155,7 +164,8 @@ fn changed_volume(before: &ClusterState, now: &ClusterState, subject: &BackupSub
     })
 }
 
-fn source_of(state: &ClusterState, subject: &BackupSubject) -> BackupSource {
+fn source_of(state: &ClusterState, record: &BackupRecord) -> BackupSource {
+    let subject = &record.subject;
     let BackupSubject::Instance { owner, instance } = subject else { return BackupSource::Leader };
     let policy = state.backup_policy(subject);
     let volumes =
@@ -165,6 +175,10 @@ fn source_of(state: &ClusterState, subject: &BackupSubject) -> BackupSource {
         (Some(line), Some(task), [volume]) => {
             BackupSource::Command { volume: volume.clone(), task: task.id.clone(), line: line.clone() }
         }
-        _ => BackupSource::Volumes { volumes, max_freeze: policy.max_freeze.unwrap_or(MAX_FREEZE_DEFAULT) },
+        _ => {
+            let to_read = if must_read_all(record) { PartsToRead::All } else { PartsToRead::Changed };
+            let max_freeze = policy.max_freeze.unwrap_or(MAX_FREEZE_DEFAULT);
+            BackupSource::Volumes { volumes, max_freeze, parts: are_in_parts(state).then_some(to_read) }
+        }
     }
 }
