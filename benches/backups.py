@@ -2,11 +2,18 @@
 
 The volume and the app are those of `volumes`, at its size and at a tenth of it. One node has XFS in a file, and so reflinks. The other has the
 file system of this machine. Each round has new random data, so restic uploads all of it.
+
+A later backup is compared with `restic backup DIRECTORY`. Before each, 1 MiB of a large file is changed, and the app only writes its log. At a
+tenth of the size, the volume has either a tenth of the files, or the same files.
 """
 
+import contextlib
 import itertools
 import os
+import shutil
+import threading
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -14,14 +21,22 @@ import cluster
 from images import ratio, seconds_of
 from lab import host, programs
 from report import Report, Table, beside, number, spread
-from volumes import DATA, VOLUMES, WRITER, fill, place, watching_memory
+from volumes import DATA, FILES_PER_MEGABYTE, VOLUMES, WRITER, fill, place, watching_memory
 
 TIME_TARGET, MEMORY_TARGET, FREEZE_TARGET = 1.3, 64, 0.5
-ROUNDS = 3
+LATER_TARGET, SPACE_TARGET, GROWTH_TARGET = 3, 0.05, 1.3
+ROUNDS, LATER_ROUNDS = 3, 5
 SIZE = {"megabytes": 2048}
 DESTINATION = "/mnt/backups"
 RESTIC = f"RESTIC_PASSWORD=bench restic --quiet --repo {DESTINATION}/manual"
 COLUMNS = ["backup, s", "tar and restic, s", "restore, s", "restic and tar, s", "freeze, s", "memory, MiB"]
+LOGGER = """
+import time
+log = open("data/log", "a", buffering=1)
+while True:
+    print(time.time(), file=log)
+    time.sleep(0.01)
+"""
 
 
 def prepare() -> list[Any]:
@@ -59,13 +74,94 @@ def measure(enclosure: Any) -> Report:
             ratio(f"backups-memory-{name}", memories, MEMORY_TARGET, "memory of drover's processes", unit="MiB"),
         ]
     report.tables.append(table)
+    measure_later(nodes, report)
     report.machine["restic"] = nodes.agents[0].succeed("restic version").split()[1]
     report.notes += [
         "drover's times are those of its commands. Its backup includes the snapshot, and its restore the stop of the app.",
         "The freeze is the longest gap in the app's log during the backup, so it includes 10 ms of sleep and any wait for the disk.",
         "The memory is the highest sum of the anonymous memory of drover's helpers, and of its growth in the daemons. It leaves out restic.",
+        "The extra space is the most free space that the volume's disk has lost. Without XFS, that includes the growth of the destination.",
     ]
     return report
+
+
+def measure_later(nodes: cluster.Cluster, report: Report) -> None:
+    columns = ["volume", "backup, s", "restic on the directory, s", "extra space, MiB"]
+    table, whole = Table("A later backup, after 1 MiB has changed: median of the rounds (minimum–maximum)", columns), SIZE["megabytes"]
+    for kind, agent in zip(("xfs", "plain"), nodes.agents, strict=True):
+        times, disk = {}, "XFS" if kind == "xfs" else "the disk of this machine"
+        for suffix, megabytes, files_of in [("-small", whole // 10, whole // 10), ("-thin", whole // 10, whole), ("", whole, whole)]:
+            name, what = kind + suffix, f"{megabytes} MiB in {round(files_of * FILES_PER_MEGABYTE)} files on {disk}"
+            ours, theirs, spaces = map(list, zip(*compare_later(nodes, agent, f"later-{name}", megabytes, files_of), strict=True))
+            table.add(what, *map(spread, (ours, theirs, spaces)))
+            times[suffix], shares = ours, [space / megabytes for space in spaces]
+            meaning = f"time of a later backup of {what}, divided by that of `restic backup DIRECTORY`"
+            report.ratios += [
+                ratio(f"backups-later-{name}", divided(ours, theirs), LATER_TARGET, meaning, beside(ours, "s", "restic", theirs)),
+                ratio(f"backups-later-space-{name}", shares, SPACE_TARGET, "its extra space, divided by the size of the volume", f"{spread(spaces)} MiB"),
+            ]
+        meaning = f"time of a later backup on {disk}, divided by that of the same files with a tenth of the bytes"
+        result = beside(times[""], "s", "a tenth", times["-thin"])
+        report.ratios.append(ratio(f"backups-later-growth-{kind}", divided(times[""], times["-thin"]), GROWTH_TARGET, meaning, result))
+    report.tables.append(table)
+
+
+def compare_later(nodes: cluster.Cluster, agent: Any, app: str, megabytes: int, files_of: int) -> list[tuple[float, float, float]]:
+    """Returns the seconds of drover and of restic, and the extra space in MiB, for each round."""
+    master, rounds = nodes.masters[0], []
+    start(nodes, agent, app, LOGGER)
+    directory = place(nodes, app)[1]
+    fill(directory, megabytes, files_of)
+    direct = f"{RESTIC} backup {VOLUMES}/{directory.name}"
+    agent.succeed(direct)
+    master.succeed(f"drover backups create /{app}")
+    for each in range(LATER_ROUNDS):
+        with open(directory / f"large-{each}", "r+b") as file:
+            file.seek(os.fstat(file.fileno()).st_size >> 21 << 20)
+            file.write(os.urandom(1 << 20))
+        wait_idle(nodes)
+        theirs = seconds_of(agent, direct)
+        wait_idle(nodes)
+        with watching_space(directory) as spaces:
+            ours = seconds_of(master, f"drover backups create /{app} >&2")
+        host.say(f"  {app}: backup {number(ours)} s, restic {number(theirs)} s; extra space {number(max(spaces))} MiB")
+        rounds.append((ours, theirs, max(spaces)))
+    remove(nodes, agent, app)
+    return rounds
+
+
+@contextlib.contextmanager
+def watching_space(directory: Path) -> Iterator[list[float]]:
+    """Collects the MiB that the disk of a volume has lost, ten times a second. The destination may be on that disk too."""
+    before, stop = shutil.disk_usage(directory).free, threading.Event()
+    spaces = [0.0]
+
+    def watch() -> None:
+        while not stop.wait(0.1):
+            spaces.append((before - shutil.disk_usage(directory).free) / (1 << 20))
+
+    thread = threading.Thread(target=watch)
+    thread.start()
+    try:
+        yield spaces
+    finally:
+        stop.set()
+        thread.join()
+
+
+def start(nodes: cluster.Cluster, agent: Any, app: str, program: str) -> None:
+    settings = {"backup": {"maxFreeze": "5min", "check": 0}, "constraints": [["hostname", "IS", agent.name]]}
+    nodes.deploy(f"/{app}", 1, cmd=f"exec python3 -c '{program}'", mem=256, volumes=DATA, **settings)
+    # Both repositories exist before the first round, and the masters have their backup.
+    nodes.masters[0].succeed("drover backups create")
+    agent.succeed(f"rm -rf {DESTINATION}/manual && {RESTIC} init")
+
+
+def remove(nodes: cluster.Cluster, agent: Any, app: str) -> None:
+    repository = nodes.story.backup_set(f"/{app}")["repository"]
+    nodes.story.empty_cluster()
+    nodes.masters[0].succeed(f"drover volumes delete /{app}:data --yes")
+    agent.succeed(f"rm -r {DESTINATION}/{repository}")
 
 
 def divided(ours: list[float], theirs: list[float]) -> list[float]:
@@ -75,11 +171,7 @@ def divided(ours: list[float], theirs: list[float]) -> list[float]:
 def compare(nodes: cluster.Cluster, agent: Any, app: str, megabytes: int) -> list[tuple[float, ...]]:
     """Returns the figures of `COLUMNS` for each round."""
     master = nodes.masters[0]
-    settings = {"backup": {"maxFreeze": "5min", "check": 0}, "constraints": [["hostname", "IS", agent.name]]}
-    nodes.deploy(f"/{app}", 1, cmd=f"exec python3 -c '{WRITER}'", mem=256, volumes=DATA, **settings)
-    # Both repositories exist before the first round, and the masters have their backup.
-    master.succeed("drover backups create")
-    agent.succeed(f"rm -rf {DESTINATION}/manual && {RESTIC} init")
+    start(nodes, agent, app, WRITER)
     rounds: list[tuple[float, ...]] = []
     for _ in range(ROUNDS):
         directory = place(nodes, app)[1]
@@ -106,10 +198,7 @@ def compare(nodes: cluster.Cluster, agent: Any, app: str, megabytes: int) -> lis
         agent.succeed(f"rm -r {target}")
         host.say(f"  {app}: backup {number(backup)} s, manually {number(save)} s; restore {number(restore)} s, manually {number(load)} s")
         rounds.append((backup, save, restore, load, freeze, max(sums) / 1024))
-    repository = nodes.story.backup_set(f"/{app}")["repository"]
-    nodes.story.empty_cluster()
-    master.succeed(f"drover volumes delete /{app}:data --yes")
-    agent.succeed(f"rm -r {DESTINATION}/{repository}")
+    remove(nodes, agent, app)
     return rounds
 
 

@@ -142,9 +142,9 @@ def place(nodes: cluster.Cluster, app: str = "db") -> tuple[Any, Path]:
     return agent, agent.disk_at(VOLUMES) / record["directory"]
 
 
-def fill(directory: Path, megabytes: int) -> int:
-    """Returns the number of files, with the app's log."""
-    half, small = megabytes << 19, round(megabytes * FILES_PER_MEGABYTE) - LARGE_FILES - 1
+def fill(directory: Path, megabytes: int, files_of: int = 0) -> int:
+    """Returns the number of files, with the app's log. `files_of`: it has as many as a volume with these megabytes."""
+    half, small = megabytes << 19, round((files_of or megabytes) * FILES_PER_MEGABYTE) - LARGE_FILES - 1
     sizes = {f"large-{each}": half // LARGE_FILES for each in range(LARGE_FILES)}
     sizes |= {f"small-{each // 200}/{each}": half // small for each in range(small)}
     owner = directory.stat()

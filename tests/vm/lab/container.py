@@ -51,16 +51,16 @@ class Container(Machine):
         machine_id = uuid.uuid4().hex
         (self.root / "etc/machine-id").write_text(machine_id + "\n")
 
-    def give_disk(self, path: str, megabytes: int, is_xfs: bool = False) -> None:
+    def give_disk(self, path: str, megabytes: int, is_xfs: bool = False, is_ext4: bool = False) -> None:
         """Mounts a separate file system of this size at `path`. Call it before the node starts. Its content survives a crash of the
         node. In a lab that is not in memory, it is a directory on the disk of this machine instead, and has no size of its own.
-        With `is_xfs` it is always XFS in a file, which the kernel of this machine must support."""
+        With `is_xfs` or `is_ext4` it is always that file system in a file, which the kernel of this machine must support."""
         disk = self.home / "disks" / path.strip("/").replace("/", "-")
         disk.mkdir(parents=True)
-        if is_xfs:
-            with open(f"{disk}.xfs", "wb") as file:
+        if is_xfs or is_ext4:
+            with open(f"{disk}.xfs" if is_xfs else f"{disk}.ext4", "wb") as file:
                 file.truncate(megabytes << 20)
-            run(str(programs.fetch("mkfs.xfs")), "-K", file.name)
+            run(*([str(programs.fetch("mkfs.xfs")), "-K"] if is_xfs else ["mkfs.ext4", "-q", "-b", "4096"]), file.name)
             run("mount", "-o", "loop", file.name, str(disk))
         elif self.lab.in_memory:
             mount("tmpfs", str(disk), "tmpfs", 0, f"size={megabytes}m,mode=755")

@@ -41,9 +41,8 @@ with subtest("one command protects all volumes and the masters"):
 
 with subtest("restic alone gets the data"):
     [complete] = json.loads(restic("/bank", "restic snapshots --json --tag complete"))
-    [tag] = [tag for tag in complete["tags"] if tag.startswith("backup=")]
-    [snapshot] = [each["id"] for each in json.loads(restic("/bank", f"restic snapshots --json --tag {tag}")) if each["paths"] == ["/data.tar"]]
-    restic("/bank", f"restic dump {snapshot} /data.tar > data.tar && mkdir data && tar -C data -xf data.tar")
+    [snapshot] = [tag.removeprefix("snapshot=") for tag in complete["tags"] if tag.startswith("snapshot=")]
+    restic("/bank", f"restic dump {snapshot} /data | tar -xO > data.tar && mkdir data && tar -C data -xf data.tar")
     count = n1.succeed("""python3 -c 'import sqlite3; print(*sqlite3.connect("/root/data/bank.db").execute("SELECT count(*) FROM transfers").fetchone())'""")
     assert first[0] <= int(count) <= first[1], (first, count)
 

@@ -80,8 +80,8 @@ with subtest("the task runs again if the snapshot is killed during the freeze"):
     is_unharmed()
 
 with subtest("a snapshot leaves the last 5 % of the disk"):
-    # The copy of 32 MiB would fit, but leave only 43 of 1024.
-    n2.succeed(f"fallocate -l $(($(df --output=avail -B1 {VOLUMES} | tail -n 1) - (76 << 20))) {VOLUMES}/filler")
+    # The changes would fit, but only 50 of 1024 MiB are free.
+    n2.succeed(f"fallocate -l $(($(df --output=avail -B1 {VOLUMES} | tail -n 1) - (50 << 20))) {VOLUMES}/filler")
     fails_for("must leave 52 MiB")
     n2.succeed(f"rm {VOLUMES}/filler")
 
