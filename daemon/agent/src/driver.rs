@@ -20,6 +20,7 @@ use crate::inspect::logs::Logs;
 use crate::inspect::queries::NodeQueries;
 use crate::inspect::usage::UsageMeter;
 use crate::last_contact::{LastContact, since_boot};
+use crate::leases;
 use crate::ledger::LedgerFile;
 use crate::listeners::executor_listener::ExecutorRequest;
 use crate::machine::condition::ConditionWatch;
@@ -149,6 +150,8 @@ pub(crate) struct Driver {
     store: Option<Store>,
     /// Directory of the tasks' environment files.
     environments: PathBuf,
+    /// See [`NodeFacts::runtime`].
+    runtime: String,
     operations: Operations,
     results: mpsc::Receiver<OperationResult>,
     /// `None` while D-Bus is disconnected.
@@ -212,7 +215,9 @@ impl Driver {
         let withdrawal = Withdrawal::open(Path::new(&facts.runtime));
         let task_slice = facts.task_slice.clone();
         let executors = Executors::new(&info);
-        let state = AgentState::new(recorded, facts, info.boot_id, last_contact_at, now());
+        let runtime = facts.runtime.clone();
+        let state =
+            AgentState::new(recorded, facts, info.boot_id, last_contact_at, now()).with_leases(leases::read_all(&runtime));
         Self {
             state,
             ledger,
@@ -234,6 +239,7 @@ impl Driver {
             permissions,
             store,
             environments,
+            runtime,
             operations,
             results,
             changes: None,
@@ -467,6 +473,7 @@ impl Driver {
                 }
                 MasterMessage::Withdrawn => return self.withdrawal.finish(),
                 MasterMessage::Acknowledge { statuses } => Input::Acknowledged(statuses),
+                MasterMessage::LeasesRenewed(renewal) => Input::LeasesRenewed(renewal),
                 MasterMessage::OpenLogs { stream, query } => return self.logs.open(stream, query),
                 MasterMessage::CloseStream { stream } => return self.logs.close(&stream),
                 MasterMessage::Query { stream, query: NodeQuery::DeleteVolume { volume } } if self.state.has_reconciled() => {
@@ -668,6 +675,7 @@ impl Driver {
             Ok::<_, crate::ledger::LedgerError>(())
         };
         let effects = self.state.persist(write).context("cannot write the ledger")?;
+        self.tend_leases();
         effects.into_iter().for_each(|effect| self.operations.execute(effect, self.state.ledger()));
         for (executor, effect) in self.state.take_executor_effects() {
             match effect {
@@ -681,6 +689,20 @@ impl Driver {
             self.ready.send_replace(true);
         }
         Ok(())
+    }
+
+    /// Passes the ends of write leases to their units, and requests their renewal.
+    fn tend_leases(&mut self) {
+        for (task, end) in self.state.take_lease_changes() {
+            if let Err(error) = leases::write(&self.runtime, &task, end) {
+                warn!(task_id = %task, %error, "cannot write the lease of {task}, which keeps its former end: {error}");
+            }
+        }
+        if let Ok(permit) = self.session.to_leader.try_reserve()
+            && let Some(request) = self.state.take_lease_request(now())
+        {
+            permit.send(AgentMessage::RenewLeases(request));
+        }
     }
 
     /// Watches all units that are starting or running for failed forks. A program may exit as soon as a fork fails, so

@@ -55,6 +55,7 @@ mod executors;
 mod freezes;
 mod inspect;
 mod last_contact;
+mod leases;
 mod ledger;
 mod listeners;
 mod machine;
@@ -78,6 +79,7 @@ pub use config::{AgentConfig, ApiListen, Limits, MetricsListen, ResourceOverride
 pub use drover_core::model::tasks::sandbox::Manager;
 pub use inspect::edge_counters::EdgeCounters;
 pub use inspect::logs::{to_line, to_query};
+pub use leases::lease_left_and_over;
 pub use listeners::Sockets;
 pub use machine::ports::listening_tcp_ports;
 pub use machine::upgrade::UpgradeConfig;

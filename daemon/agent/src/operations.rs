@@ -10,7 +10,7 @@ use crate::prepare::downloads::Downloads;
 use crate::prepare::images::Images;
 use crate::prepare::store::Store;
 use crate::prepare::volumes::Volumes;
-use crate::prepare::{executable, restart, task_credentials};
+use crate::prepare::{executable, programs, restart, task_credentials};
 use drover_core::model::apps::sidecar::StepKind;
 use drover_core::model::frameworks::reservation::VolumeKey;
 use drover_core::model::ids::TaskId;
@@ -19,7 +19,7 @@ use drover_core::model::tasks::sandbox::Manager;
 use drover_core::model::tasks::task::{TaskSpec, Workload};
 use drover_core::node::unit::{
     ContentsPlan, DownloadPlan, FetchPlan, Ledger, ListedUnit, NodeFacts, ObservedUnit, PropertyValue, PullPlan, StartError,
-    UnitPlan, is_unit_of_a_task, limits, sandbox_directory, slices_for_one, volume_directory,
+    UnitPlan, is_unit_of_a_task, limits, plan_lease, sandbox_directory, slices_for_one, volume_directory,
 };
 use drover_core::node::{CallError, Completion, Effect, FetchOutcome, STARTS_MAX, StartOutcome};
 use drover_systemd::{Error, LogFieldFiles, StartResult, Systemd, UnitChangeReceiver, journal};
@@ -86,6 +86,8 @@ pub(crate) struct Operations {
     journal_queries: Arc<Semaphore>,
     facts: NodeFacts,
     log_field_files: Arc<Mutex<LogFieldFiles>>,
+    /// The path of this program.
+    droverd: String,
     pub(crate) contents: Contents,
     downloads: Downloads,
     /// `None` on a node without Nix.
@@ -124,6 +126,7 @@ impl Operations {
                 journal_queries,
                 facts: facts.clone(),
                 log_field_files,
+                droverd: programs::droverd(),
                 contents,
                 downloads,
                 store,
@@ -227,6 +230,7 @@ impl Operations {
         let (systemd, images, volumes) = (self.systemd(), self.images.clone(), self.volumes.clone());
         let (devices, network) = (self.devices.clone(), self.network.clone());
         let restart = spec.clone().filter(|_| is_restart).map(|spec| (spec, self.facts.clone()));
+        let lease = spec.as_ref().and_then(|spec| plan_lease(&task, spec, &self.facts, &self.droverd));
         if let Some(spec) = &spec {
             bypass_nscd(&task, spec, &self.facts.runtime, &mut plan);
         }
@@ -251,6 +255,9 @@ impl Operations {
                 devices.prepare(&task, &mut plan, &systemd).await?;
                 if let Some(spec) = &spec {
                     volumes.prepare(&task, spec, &mut plan, &systemd).await?;
+                }
+                if let Some((unit, properties)) = &lease {
+                    start_lease(&systemd, unit, properties).await?;
                 }
                 Ok(systemd.start(&plan).await)
             };
@@ -505,6 +512,16 @@ impl Operations {
                 debug!("an operation finished after the driver had stopped");
             }
         });
+    }
+}
+
+/// Starts the unit of a write lease, unless an earlier step or start of its task has.
+async fn start_lease(systemd: &Systemd, unit: &str, properties: &[(String, PropertyValue)]) -> Result<(), StartError> {
+    match systemd.start_daemon((unit, properties), None).await {
+        Ok(result) if result == "done" => Ok(()),
+        Ok(result) => Err(StartError::Resources(format!("the start of {unit}, its lease, has the result '{result}'"))),
+        // If it does not exist after all, systemd rejects the task.
+        Err(error) => error.start_error().map_or(Ok(()), Err),
     }
 }
 

@@ -11,6 +11,8 @@
 //!   │◀─────────────────────────── Acknowledge│
 //!   │◀──────────────────── Assign{full:false}│  what changed since
 //!   │ Heartbeat ───────────────────────────▶│
+//!   │ RenewLeases ─────────────────────────▶│  if tasks have a write lease; a majority confirms the leader, then
+//!   │◀──────────────────────── LeasesRenewed │
 //!   │ Usage ───────────────────────────────▶│  if Welcome requests it
 //!   │ ExecutorMessage ─────────────────────▶│  from an executor for its framework, and back
 //!   │◀────────────────────── ExecutorMessage │
@@ -58,6 +60,7 @@ use drover_core::model::ids::TaskId;
 use drover_core::model::tasks::task::{TaskSpec, TaskStatus};
 use drover_core::model::time::Millis;
 use drover_core::model::volumes::volume_copy::Directory;
+use drover_core::model::volumes::write_lease::Renewal;
 use drover_core::state::{STATE_VERSION, supported_version};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -165,6 +168,8 @@ pub enum AgentMessage {
     },
     /// Sent at the interval of [`MasterMessage::Welcome`].
     Heartbeat,
+    /// Requests the renewal of write leases. Only sent for tasks that have one, which older masters never assign.
+    RenewLeases(Renewal),
     /// Status updates, repeated until they are acknowledged. After `Welcome` the agent sends the newest status of each task,
     /// acknowledged or not.
     Statuses {
@@ -271,6 +276,8 @@ pub enum MasterMessage {
         /// Task and sequence number of its newest committed status.
         statuses: Vec<(TaskId, u64)>,
     },
+    /// The reply to [`AgentMessage::RenewLeases`], with the tasks that may keep writing. There is none if no majority confirms the leader.
+    LeasesRenewed(Renewal),
     /// Edges have no more requests for the agent's instances. Only sent after a `Hello` with [`AgentInfo::is_stopping`].
     Withdrawn,
     /// The masters have committed the agent's `Goodbye`.

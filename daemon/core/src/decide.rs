@@ -12,6 +12,7 @@ pub mod deployment_steps;
 pub mod draining;
 pub mod entrances;
 pub mod every_node;
+pub mod failovers;
 pub mod job_graph;
 pub mod liveness;
 pub mod matcher;

@@ -8,10 +8,10 @@
 //! the sweep        ┘
 //! ```
 //! The duration of a decision depends mainly on what has changed since the last one, not on the size of the cluster. The
-//! scheduler derives almost everything that it keeps from the state, so a new leader decides the same. There are four
+//! scheduler derives almost everything that it keeps from the state, so a new leader decides the same. There are five
 //! exceptions. Ports that apps have released recently are reused last, and only after the wait for the edges. Agents that
 //! probably have the Nix store paths of a task are preferred. It knows how its [clock](crate::model::clock) was set. And it knows for how
-//! long an app has been [crowded](crowding).
+//! long an app has been [crowded](crowding), and for how long it has waited for a [failover](crate::decide::failovers).
 
 use crate::decide::allocator::Shares;
 use crate::decide::entrances::Entrances;
@@ -40,6 +40,7 @@ use crowding::Crowding;
 use disks::Disks;
 use drains::Drains;
 use edges::{Edges, WAIT_MAX};
+use failovers::Losses;
 use fetch_locations::{FetchLocations, Fetched};
 use frameworks::{FrameworkEvent, Frameworks};
 use launch::has_ports;
@@ -61,6 +62,7 @@ pub mod crowding;
 pub mod disks;
 pub mod drains;
 pub mod edges;
+mod failovers;
 pub mod fetch_locations;
 pub mod frameworks;
 mod held_room;
@@ -132,6 +134,7 @@ pub struct Scheduler {
     /// When to check each agent's last contact. It may have sent something since.
     contacts: Timers<AgentId, Duration>,
     silences: Silences,
+    losses: Losses,
     /// The tasks on unreachable agents.
     unreachable_tasks: BTreeSet<TaskId>,
     /// The agents that are configured as edges, and those of them through which visitors can come.
@@ -232,6 +235,7 @@ impl Scheduler {
             timers: Timers::default(),
             contacts: Timers::default(),
             silences: Silences::default(),
+            losses: Losses::default(),
             unreachable_tasks: BTreeSet::new(),
             edge_nodes: BTreeSet::new(),
             entrances: Arc::default(),
@@ -268,6 +272,7 @@ impl Scheduler {
             fetch_locations: self.fetch_locations.clone(),
             disks: Arc::clone(&self.disks),
             crowding: self.crowding.clone(),
+            losses: self.losses.clone(),
             ..new
         }
     }
@@ -392,6 +397,7 @@ impl Scheduler {
         commands.extend(self.mark_unreachable(state, &last_contact, now));
         let (expunged, expunge_at) = self.expunge(state, &changes, &last_contact, clock);
         commands.extend(expunged);
+        self.losses.update(state, &changes.agents, now.monotonic);
         commands.extend(self.drains.kill_unmoved_tasks(state, &changes, clock));
         commands.extend(self.follow_moves(state, &mut changes, clock));
         let examined = self.examine(state, &changes, clock, new_id);
@@ -418,6 +424,10 @@ impl Scheduler {
         let (changes, steps): (Vec<_>, Vec<_>) = examined.rollouts.into_iter().partition(changes_apps);
         // A second change of apps would be stale. It is decided again.
         commands.extend(steps.into_iter().chain(changes.into_iter().next()));
+        // Last, because they remove tasks that other commands of this decision may name.
+        let failovers = self.losses.fail_over(state, leading_since, now);
+        let bytes_max = bytes_max + failovers.iter().map(bytes_in_proposal).sum::<u64>();
+        commands.extend(failovers);
         commands.retain(|command| state.supports(command));
         // The rest is decided again, because of `recheck`.
         let fitting = if bytes_max <= self.proposal_bytes_max {

@@ -16,6 +16,7 @@ mod executors;
 mod fetches;
 mod input;
 mod keepalive;
+mod leases;
 mod master_detector;
 mod probes;
 mod resizes;

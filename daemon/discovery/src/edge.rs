@@ -27,7 +27,7 @@ use crate::render::{Configuration, NodeConditions, digest_in, render};
 use crate::worker::Worker;
 use anyhow::{Context, bail};
 use counts::Counts;
-use draining::draining;
+use draining::{draining, fenced};
 use drover_core::decide::services::{
     APPS_WITH_ERRORS_MAX, EdgeReport, RoutingError, ServiceDefinition, Services, ServicesRevision,
 };
@@ -385,6 +385,7 @@ impl Edge {
             self.challenges = Arc::clone(&configuration.challenges);
         }
         self.refresh_old_workers(&processes).await?;
+        self.close_fenced(&current.services).await?;
         self.counts.update(&current.services, &self.workers).await;
         // From now on, only ready instances get new connections. New apps are only served after the reload.
         let (drained, are_all_drained) = self.drained(&current.services).await?;
@@ -419,6 +420,15 @@ impl Edge {
             }
         }
         Ok(Iteration { report: Some(report), pause })
+    }
+
+    /// Closes the connections to fenced instances, also in the processes from before a reload.
+    async fn close_fenced(&self, services: &Services) -> anyhow::Result<()> {
+        let addresses = fenced(services, &self.workers);
+        for worker in self.workers.values().filter(|_| !addresses.is_empty()) {
+            worker.close_connections(&addresses).await.context("HAProxy's worker does not respond")?;
+        }
+        Ok(())
     }
 
     /// Reads the servers of the processes from before a reload.

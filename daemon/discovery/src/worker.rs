@@ -156,6 +156,15 @@ impl Worker {
         servers.filter(|(_, server)| server.name != HOLD).filter_map(|(name, server)| Some((name.as_str(), server.address?)))
     }
 
+    /// Closes all connections of the servers with these addresses.
+    pub(crate) async fn close_connections(&self, addresses: &BTreeSet<SocketAddr>) -> io::Result<()> {
+        let servers = self.backends.iter().flat_map(|(name, loaded)| loaded.servers.iter().map(move |server| (name, server)));
+        let closed = servers.filter(|(_, server)| server.address.is_some_and(|address| addresses.contains(&address)));
+        let commands: Vec<String> =
+            closed.map(|(backend, server)| format!("shutdown sessions server {backend}/{}", server.name)).collect();
+        if commands.is_empty() { Ok(()) } else { self.cli.execute(self.pid, &commands).await.map(drop) }
+    }
+
     /// Returns the statistics of the servers with these addresses.
     pub(crate) async fn statistics(
         &self,

@@ -12,7 +12,7 @@ use clap::{Parser, Subcommand};
 use drover_core::model::cluster::permissions::Permissions;
 use drover_discovery::dns::InheritedSockets;
 use drover_pki::{Credentials, Role, directory};
-use drover_runtime::{device, download, exec, image, transfer, volume};
+use drover_runtime::{device, download, exec, image, lease, transfer, volume};
 use droverd::config::{Config, ConfigError, FILE};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -65,6 +65,9 @@ enum RoleCommand {
     /// Run a command, copy files or forward a port in a task, in a unit that the agent has started.
     #[command(hide = true)]
     Exec(exec::Options),
+    /// Hold the write lease of a task, in a unit that the agent has started.
+    #[command(hide = true)]
+    Lease(lease::Options),
     /// Prepare or delete volumes, in a unit that the agent has started.
     #[command(hide = true)]
     Volume(volume::Options),
@@ -114,6 +117,7 @@ fn main() -> ExitCode {
         Some(RoleCommand::App(options)) => return local_app::main(options),
         Some(RoleCommand::Withdraw { runtime }) => return withdraw(&runtime),
         Some(RoleCommand::Device(options)) => return device::main(options),
+        Some(RoleCommand::Lease(options)) => return lease::main(options),
         Some(RoleCommand::Volume(options)) => return volume::main(options),
         Some(RoleCommand::Master | RoleCommand::Agent | RoleCommand::Standalone(_)) | None => {}
     }
@@ -184,6 +188,7 @@ fn resolve(arguments: &Arguments) -> anyhow::Result<Config> {
             | RoleCommand::Device(_)
             | RoleCommand::Download(_)
             | RoleCommand::Exec(_)
+            | RoleCommand::Lease(_)
             | RoleCommand::Network(_)
             | RoleCommand::Resolver(_)
             | RoleCommand::App(_)

@@ -7,6 +7,7 @@ mod apps;
 pub(crate) mod backups;
 mod certificates;
 mod closest_match;
+pub(crate) mod failovers;
 mod frameworks;
 mod grants;
 pub(crate) mod job_notes;

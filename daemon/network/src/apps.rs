@@ -47,7 +47,8 @@ pub(crate) fn add_rules(table: &mut Table, plan: &Plan) -> Vec<String> {
     [format!("ip daddr @refusing {REFUSE}")].into_iter().chain(unknown).collect()
 }
 
-/// The filters for the flows that would keep going to an instance that has left since `before`. Open connections of TCP may finish.
+/// The filters for the flows that would keep going to an instance that has left since `before`. Open connections of TCP may finish,
+/// unless their instance is [fenced](Plan::fenced).
 /// An app that the plan lacks says nothing about its instances: in a large cluster, the node has only stopped using it.
 pub(crate) fn outdated_flows(plan: &Plan, before: Option<&Apps>) -> Vec<String> {
     let mut filters = Vec::new();
@@ -58,8 +59,11 @@ pub(crate) fn outdated_flows(plan: &Plan, before: Option<&Apps>) -> Vec<String> 
     if before.is_none() || filters.len() > FILTERS_MAX {
         filters = plan.app_range.iter().map(|range| format!("--orig-dst {range}")).collect();
     }
+    let fenced =
+        plan.fenced.iter().flat_map(|(app, all)| all.iter().map(move |one| format!("--orig-dst {app} --reply-src {one}")));
     filters
         .iter()
         .flat_map(|filter| ["tcp --state SYN_SENT", "udp"].map(|protocol| format!("{filter} --proto {protocol}")))
+        .chain(fenced)
         .collect()
 }

@@ -70,6 +70,9 @@ pub struct Plan {
     /// The instances to which each of these addresses leads. Without one, its clients are refused.
     #[serde(default)]
     pub apps: Apps,
+    /// The instances whose open connections through these addresses are closed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub fenced: Apps,
     /// Whether it only has the apps that the node has asked for.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_partial: bool,
@@ -242,6 +245,7 @@ mod tests {
             reachable: BTreeMap::new(),
             app_range: None,
             apps: Apps::default(),
+            fenced: Apps::default(),
             is_partial: false,
         }
     }

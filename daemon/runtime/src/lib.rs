@@ -5,6 +5,7 @@ pub mod device;
 pub mod download;
 pub mod exec;
 pub mod image;
+pub mod lease;
 pub mod transfer;
 mod transfer_parts;
 pub mod volume;

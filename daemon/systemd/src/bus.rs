@@ -551,6 +551,16 @@ impl Systemd {
         Ok(allowed.into_iter().map(|(node, _)| node).filter(|node| node.starts_with('/')).collect())
     }
 
+    /// The loaded units that have `BindsTo=` this one.
+    ///
+    /// # Errors
+    /// As for every call.
+    pub async fn bound_to(&self, unit: &str) -> Result<Vec<String>, Error> {
+        let call = "Get BoundBy";
+        let value = self.get(call, &path_of(unit), UNIT, "BoundBy").await?;
+        Vec::try_from(value).map_err(|source| Error::InvalidReply { call, source })
+    }
+
     /// Sets numeric properties of a unit, until the next boot at most.
     pub(crate) async fn set_numbers(&self, unit: &str, numbers: &[(&str, u64)]) -> Result<(), Error> {
         let properties: Vec<_> = numbers.iter().map(|(name, number)| (*name, Variant::from(*number))).collect();

@@ -58,6 +58,7 @@ pub(super) fn plan(
         // Until the cluster has reserved it, nodes can have subnets in it.
         app_range: settings.app_range().filter(|range| !subnets.any(|subnet| subnet.overlaps(*range))),
         apps: BTreeMap::new(),
+        fenced: BTreeMap::new(),
         is_partial: services.is_partial,
     };
     let is_known = |task: &TaskId| previous.is_some_and(|plan| plan.tasks.contains_key(&container_name(task)));
@@ -103,6 +104,9 @@ pub(super) fn plan(
             (own, _) => own.filter(|_| !name.is_on_nodes),
         };
         let instances = services.apps.get(app).into_iter().flat_map(|service| service.instances.values());
+        for fenced in instances.clone().filter(|instance| instance.is_fenced).filter_map(address_of) {
+            plan.fenced.entry(address).or_default().insert(fenced);
+        }
         let ready = instances.filter(|instance| instance.state == InstanceState::Ready);
         plan.apps.insert(address, ready.filter_map(address_of).collect());
     }

@@ -201,6 +201,9 @@ pub(crate) struct ServiceInstance {
     /// Whether edges count its requests. Only edges get that.
     #[serde(rename = "isCounted", skip_serializing_if = "std::ops::Not::not")]
     is_counted: bool,
+    /// Whether edges and routers also close its open connections, because its node is unreachable and it may fail over.
+    #[serde(rename = "isFenced", skip_serializing_if = "std::ops::Not::not")]
+    is_fenced: bool,
 }
 
 /// The network of an instance that has its own.

@@ -308,6 +308,10 @@ pub struct ServiceInstance {
     /// Whether edges report its [requests](EdgeReport::requests). Only edges get that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_counted: bool,
+    /// Whether edges and routers also close its open connections. It has a [write lease](crate::model::volumes::write_lease) and its node
+    /// is unreachable, so a failover would lose what it confirms now.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_fenced: bool,
 }
 
 /// The ports of an instance in the order of its own version.
@@ -650,6 +654,7 @@ impl ServiceInstance {
             closed_ports: Vec::new(),
             is_withdrawn: false,
             is_counted: false,
+            is_fenced: false,
         }
     }
 

@@ -7,6 +7,7 @@ use super::fetch_locations::Fetched;
 use super::launch::{LaunchKey, definition_of, recent_failures, role_of_app, role_of_jobs};
 use super::quotas::Quotas;
 use crate::decide::data_nodes::{DataNodes, with_data};
+use crate::decide::failovers;
 use crate::decide::matcher::{NoMatchReason, Offered, Rank, Requirements, allocate, count_tasks, fits, no_match_reasons};
 use crate::decide::prefetches;
 use crate::decide::released_ports::ReleasedPorts;
@@ -340,6 +341,9 @@ impl<'a> LaunchRequest<'a> {
         self.requirements.volumes.iter_mut().for_each(|places| places.bind(&id, &mut spec, new_id));
         if let Some(places) = &self.requirements.service {
             run_spec::bind_to_instance(&mut spec, self.state.tasks.get(places.instances.get(&id)?)?);
+        }
+        if let Some(lease) = failovers::lease_of(self.state, &spec, info) {
+            spec.options.write_lease = Some(lease);
         }
         spec.connect(&capacity.agent);
         self.left -= 1;

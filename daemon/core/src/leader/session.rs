@@ -6,6 +6,7 @@
 
 use super::edges::{Drain, Edges, router_delay};
 use super::reported::{limit_info, limit_status};
+use crate::decide::failovers;
 use crate::model::apps::app::Backoff;
 use crate::model::cluster::ability::Ability;
 use crate::model::cluster::agent::{ABSENCE_MAX, AgentInfo, Reachability};
@@ -17,6 +18,7 @@ use crate::model::tasks::health::Health;
 use crate::model::tasks::task::{Task, TaskSpec, TaskState, TaskStatus};
 use crate::model::tasks::written_paths::WrittenPaths;
 use crate::model::time::{Millis, Now};
+use crate::model::volumes::write_lease::Renewal;
 use crate::state::{ClusterState, ClusterVersion, Command, supported_version};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,6 +40,8 @@ pub enum SessionInput {
     Heartbeat,
     /// Status updates.
     Statuses(Vec<TaskStatus>),
+    /// A request to renew write leases.
+    RenewLeases(Renewal),
     /// The last message: the agent stops. Contains how long its tasks are to count as running in the meantime; `None` if they
     /// stop with it.
     Goodbye(Option<Millis>),
@@ -54,6 +58,8 @@ pub enum SessionOutput {
     Assign(Assignment),
     /// The numbers of committed status updates.
     Acknowledge(Vec<(TaskId, u64)>),
+    /// The write leases that are renewed.
+    LeasesRenewed(Renewal),
     /// Edges have no more requests for the instances of the agent, whose machine [shuts down](AgentInfo::is_stopping).
     Withdrawn,
     /// The agent may stop. Contains how long its tasks count as running; `None` if the agent counts as unreachable from now on.
@@ -68,6 +74,8 @@ pub enum SessionEffect {
     Send(Vec<SessionOutput>),
     /// Propose these commands, and handle no other message from the agent before [`Session::proposed`].
     Propose(Vec<Command>),
+    /// Let a majority confirm that this master leads, with a check that starts now (Raft's ReadIndex). Only then call [`Session::confirmed`].
+    Confirm(Renewal),
 }
 
 /// Why a session is closed.
@@ -265,6 +273,8 @@ impl Session {
                 };
                 (Pending::Record(received), updates.map(record).collect_vec())
             }
+            SessionInput::RenewLeases(request) if self.is_welcomed => return Ok(SessionEffect::Confirm(request)),
+            SessionInput::RenewLeases(_) => return Ok(SessionEffect::Send(Vec::new())),
             SessionInput::Goodbye(absence) => {
                 let absence = absence.map(|absence| absence.min(ABSENCE_MAX));
                 let command = Command::MarkAgentAbsent { agent: self.agent.clone(), absence, at };
@@ -296,6 +306,12 @@ impl Session {
             Some(_) => Err(SessionError::NotLeader),
             None => Ok(Vec::new()),
         }
+    }
+
+    /// Continues after [`SessionEffect::Confirm`]. `state` must contain all that was committed before the request arrived.
+    pub fn confirmed(&self, mut request: Renewal, state: &ClusterState) -> SessionOutput {
+        request.tasks.retain(|task| failovers::may_renew(state, &self.agent, task));
+        SessionOutput::LeasesRenewed(request)
     }
 
     /// Sets the progress of the edges. `entry` is the last log entry with events. Instances with a kill request wait for the

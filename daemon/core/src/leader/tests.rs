@@ -35,6 +35,7 @@ mod early_runs;
 mod ends;
 mod every_node;
 mod explain;
+mod failovers;
 mod fairness;
 mod finished;
 mod frameworks;

@@ -11,3 +11,4 @@ mod volume_owner;
 pub mod volume_transfer;
 pub(crate) mod volume_use;
 pub mod writable_files;
+pub mod write_lease;

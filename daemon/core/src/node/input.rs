@@ -9,6 +9,7 @@ use crate::model::tasks::health::Health;
 use crate::model::tasks::image::ImageSource;
 use crate::model::tasks::store_paths::StorePath;
 use crate::model::tasks::task::{ExecutorUpdate, TaskState, Usage};
+use crate::model::volumes::write_lease::Renewal;
 use crate::node::unit::{JournalResult, ListedUnit, ObservedUnit, StartError, UnitChange};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,6 +32,8 @@ pub enum Input {
     Assigned(Assignment),
     /// The masters have committed these statuses and all before them.
     Acknowledged(Vec<(TaskId, u64)>),
+    /// The leader has replied to a [request for leases](super::AgentState::take_lease_request).
+    LeasesRenewed(Renewal),
     /// Changes of units, merged from systemd's signals.
     UnitsChanged {
         /// Changes by unit.

@@ -4,6 +4,7 @@ use super::effect::{Effect, ExecutorEffect};
 use super::executors::{Decision, Executors};
 use super::fetches::{Fetches, Needs};
 use super::input::{Completion, Ignored, Input, StartOutcome};
+use super::leases::Leases;
 use super::resizes::Resizes;
 use super::status_texts::StatusTexts;
 use super::units::Units;
@@ -17,6 +18,7 @@ use crate::model::tasks::sandbox;
 use crate::model::tasks::store_paths::StorePath;
 use crate::model::tasks::task::{TaskState, TaskStatus};
 use crate::model::time::{Millis, Now, Timestamp};
+use crate::model::volumes::write_lease::Renewal;
 use crate::node::unit::{
     JournalResult, LEFTOVER_PROCESSES_GRACE, Ledger, LedgerTask, ListedUnit, NodeFacts, ObservedUnit, ReconcileInput, Record,
     StartError, UnitAction, counting_slice, reconcile,
@@ -86,6 +88,7 @@ pub struct AgentState {
     status_texts: StatusTexts,
     fetches: Fetches,
     resizes: Resizes,
+    leases: Leases,
     executors: Executors,
     has_full_assignment: bool,
     has_leader: bool,
@@ -132,6 +135,7 @@ impl AgentState {
             status_texts: StatusTexts::default(),
             fetches: Fetches::default(),
             resizes: Resizes::default(),
+            leases: Leases::default(),
             searching_since: now.monotonic,
             executors: Executors::default(),
             has_full_assignment: false,
@@ -148,6 +152,13 @@ impl AgentState {
             is_shutting_down: false,
             ticks: 0,
         }
+    }
+
+    /// Continues the write leases that the previous agent of this boot has left, with their ends on the monotonic clock.
+    #[must_use]
+    pub fn with_leases(mut self, ends: BTreeMap<TaskId, Duration>) -> Self {
+        self.leases.ends = ends;
+        self
     }
 
     /// Replaces what tasks may use. Those that run are not affected.
@@ -178,6 +189,7 @@ impl AgentState {
             Input::LeaderConnected => {
                 self.has_leader = true;
                 self.leaderless_since = None;
+                self.leases.request_now();
                 let tasks = self.ledger.tasks.iter();
                 self.outbox =
                     tasks.filter(|(_, task)| task.status.is_some() && !task.is_step()).map(|(id, _)| id.clone()).collect();
@@ -199,6 +211,7 @@ impl AgentState {
                 let newer = statuses.into_iter().filter(is_new).collect_vec();
                 newer.into_iter().for_each(|(task, seq)| self.append(Record::Acknowledged { task, seq }));
             }
+            Input::LeasesRenewed(renewal) => self.leases.renew(renewal, &self.ledger, now.monotonic),
             Input::UnitsChanged { units, must_relist } => {
                 // A new `STATUS=` text alone is handled at the next tick.
                 if self.units.apply(units) {
@@ -260,6 +273,17 @@ impl AgentState {
     /// [`AgentState::persist`].
     pub fn take_executor_effects(&mut self) -> Vec<(TaskId, ExecutorEffect)> {
         if self.unsynced_records.is_empty() { self.executors.take_effects() } else { Vec::new() }
+    }
+
+    /// The new ends of write leases on the monotonic clock; `None`: the lease is no longer needed. They must be in their
+    /// [files](crate::node::unit::lease_file) before the effects of [`AgentState::persist`] are executed.
+    pub fn take_lease_changes(&mut self) -> BTreeMap<TaskId, Option<Duration>> {
+        std::mem::take(&mut self.leases.changes)
+    }
+
+    /// The request to renew write leases that is to be sent to the leader now. To be called after each input.
+    pub fn take_lease_request(&mut self, now: Now) -> Option<Renewal> {
+        if self.has_leader { self.leases.take_request(&self.ledger, now.monotonic) } else { None }
     }
 
     /// When to call [`AgentState::reconcile_if_due`].
@@ -362,6 +386,9 @@ impl AgentState {
             return Err(Ignored::OlderAssignment { received: generation, current: self.ledger.generation });
         }
         self.has_full_assignment |= full;
+        if assignment.tasks.iter().any(|task| task.spec.options.write_lease.is_some()) {
+            self.leases.request_now();
+        }
         if let Some(record) = self.changes_of(assignment) {
             let has_new_volumes = matches!(&record, Record::Assigned { volumes: Some(_), .. });
             self.append(record);
@@ -543,6 +570,7 @@ impl AgentState {
         self.units.read_usage(&self.ledger, &mut self.pending_effects);
         self.fetches.update(&self.ledger, &self.facts);
         let changed_texts = self.changed_texts(now.monotonic);
+        let leases = self.leases.states(&self.ledger, now.monotonic);
         for pass in 1..=PASSES_MAX {
             let actions = reconcile(&ReconcileInput {
                 ledger: &self.ledger,
@@ -558,6 +586,7 @@ impl AgentState {
                 facts: &self.facts,
                 has_full_assignment: self.has_full_assignment,
                 leaderless_for: self.leaderless_since.map_or(Duration::ZERO, |since| now.monotonic.saturating_sub(since)),
+                leases: &leases,
                 are_masters_away: !self.has_leader && now.monotonic >= self.searching_since + MASTERS_AWAY,
                 now: now.time,
             });
@@ -570,6 +599,7 @@ impl AgentState {
                 self.reconcile_soon();
             }
         }
+        self.leases.release(&self.ledger, self.has_full_assignment);
         self.resizes.reconcile(&self.ledger, &mut self.units, &self.facts, &mut self.pending_effects);
         let decision = self.executors.reconcile(&self.ledger, &self.units, now);
         self.execute_decision(decision, now);

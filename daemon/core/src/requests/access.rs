@@ -339,6 +339,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
                 VolumeChange::RecordListing { .. }
                 | VolumeChange::RecordNoListing { .. }
                 | VolumeChange::ChangeStandby { .. }
+                | VolumeChange::EndLeases { .. }
                 | VolumeChange::ConfirmDeletion { .. }
                 | VolumeChange::StopTasks { .. }
                 | VolumeChange::Switch { .. } => {

@@ -60,6 +60,7 @@ impl Command {
             }
             Self::ChangeVolumes { change, .. } => used.add(match &**change {
                 VolumeChange::ChangeStandby { .. } | VolumeChange::Promote(_) => Feature::Standbys,
+                VolumeChange::EndLeases { .. } => Feature::Failovers,
                 VolumeChange::RecordListing { copies, .. } if copies.iter().any(|copy| copy.version.is_some()) => {
                     Feature::DataVersions
                 }

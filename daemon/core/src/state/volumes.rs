@@ -2,6 +2,7 @@
 
 pub(super) mod backups;
 pub(super) mod data_nodes;
+pub(super) mod failovers;
 pub(super) mod moves;
 pub(super) mod seats;
 pub(super) mod standby_listings;

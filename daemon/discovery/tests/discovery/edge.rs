@@ -455,6 +455,23 @@ async fn an_haproxy_that_stops_is_not_reloaded_and_its_requests_are_waited_for()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_fenced_instance_finishes_no_request() {
+    let (web, instance) = (free_port(), Instance::start("web"));
+    let apps = [(AppId::parse("/web").unwrap(), with(web, &[("web", &instance)]))].into();
+    let mut edge = Edge::start(Services { apps, ..Services::default() }).await;
+    edge.until("the app answers", |_| get(web, "web").is_ok_and(|(status, _)| status == 200)).await;
+    let mut visitor = TcpStream::connect((LOOPBACK, web)).unwrap();
+    visitor.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    visitor.write_all(b"GET /held HTTP/1.1\r\nhost: web\r\n\r\n").unwrap();
+    assert!(visitor.read(&mut [0; 4096]).unwrap() > 0, "the answer begins");
+
+    let fenced = ServiceInstance { state: InstanceState::NotReady, is_fenced: true, ..ready(&instance) };
+    edge.change(|services| drop(instances_of(services, "/web").insert(TaskId::new("web"), fenced.clone()))).await;
+    let rest = io::read_to_string(visitor).map_err(|error| error.kind());
+    assert!(matches!(rest, Ok(_) | Err(io::ErrorKind::ConnectionReset)), "{rest:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_requests_of_a_deleted_app_are_waited_for() {
     let (web, instance) = (free_port(), Instance::start("web"));
     let (id, task) = (AppId::parse("/web").unwrap(), TaskId::new("web"));

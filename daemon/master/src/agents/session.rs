@@ -490,6 +490,7 @@ impl Session {
     fn send_message(&mut self, message: SessionOutput) -> Result<(), CloseReason> {
         let message = match message {
             SessionOutput::Ping => return self.send(MasterMessage::Ping.into()),
+            SessionOutput::LeasesRenewed(renewal) => return self.send(MasterMessage::LeasesRenewed(renewal).into()),
             SessionOutput::Assign(assignment) => {
                 metrics::ASSIGNMENTS.inc([]);
                 self.outdate_used_services();
@@ -583,6 +584,7 @@ impl Session {
                 SessionInput::Heartbeat
             }
             AgentMessage::Statuses { statuses } => SessionInput::Statuses(statuses),
+            AgentMessage::RenewLeases(request) => SessionInput::RenewLeases(request),
             AgentMessage::Goodbye { absence } => SessionInput::Goodbye(absence),
             AgentMessage::ServicesApplied(report) => {
                 // Every report of an edge wakes the scheduler and the sessions that wait for edges.
@@ -630,18 +632,7 @@ impl Session {
             };
             self.agents.add_contact(self.logic.agent().clone(), contact);
         }
-        let messages = match effect {
-            SessionEffect::Send(messages) => messages,
-            SessionEffect::Propose(commands) => {
-                let ends: Vec<_> =
-                    self.consensus.read(|state| commands.iter().map(|it| ExecutorEvent::end(it, state)).collect_vec());
-                let applied = self.propose(commands).await;
-                let recorded = ends.into_iter().zip(&applied).filter_map(|(end, is_applied)| end.filter(|_| *is_applied));
-                recorded.for_each(|end| end.send(&self.frameworks));
-                let is_applied = !applied.contains(&false);
-                self.with_state(|logic, state| logic.proposed(is_applied, state))?
-            }
-        };
+        let messages = self.execute(effect).await?;
         let is_first = is_hello && self.sent_membership.is_none();
         if is_first && self.consensus.read(|state| state.adopts_from(self.logic.agent(), clock::now())) {
             self.logic.discard_assignment();
@@ -682,6 +673,29 @@ impl Session {
             }
         }
         true
+    }
+
+    /// Returns the messages to send afterwards.
+    async fn execute(&mut self, effect: SessionEffect) -> Result<Vec<SessionOutput>, CloseReason> {
+        Ok(match effect {
+            SessionEffect::Send(messages) => messages,
+            SessionEffect::Propose(commands) => {
+                let ends: Vec<_> =
+                    self.consensus.read(|state| commands.iter().map(|it| ExecutorEvent::end(it, state)).collect_vec());
+                let applied = self.propose(commands).await;
+                let recorded = ends.into_iter().zip(&applied).filter_map(|(end, is_applied)| end.filter(|_| *is_applied));
+                recorded.for_each(|end| end.send(&self.frameworks));
+                let is_applied = !applied.contains(&false);
+                self.with_state(|logic, state| logic.proposed(is_applied, state))?
+            }
+            SessionEffect::Confirm(request) => match self.consensus.read_index().await {
+                Ok(_) => vec![self.consensus.read(|state| self.logic.confirmed(request, state))],
+                Err(error) => {
+                    debug!(%error, "no lease is renewed; the agent repeats its request");
+                    Vec::new()
+                }
+            },
+        })
     }
 
     /// Adopts the instances that are newer than the backup of the masters. The assignment stops those for which that fails.

@@ -31,9 +31,11 @@ macro_rules! kinds {
 
 kinds! {
     AppDown "app_down" Never,
+    FailoverBlocked "failover_blocked" Immediately,
     VolumeFound "volume_found" IfItLasts,
     DataNotKept "data_not_kept" Immediately,
     FilesNotCopied "files_not_copied" Immediately,
+    FailedOver "failed_over" Immediately,
     VolumeFull "volume_full" Immediately,
     DiskFull "disk_full" Immediately,
     ReserveInUse "reserve_in_use" Immediately,
@@ -69,6 +71,7 @@ kinds! {
     NodeOnLoopback "node_on_loopback" IfItLasts,
     NodeCordoned "node_cordoned" IfItLasts,
     AppCrowded "app_crowded" IfItLasts,
+    FailoverUnprepared "failover_unprepared" IfItLasts,
     RolloutFailed "rollout_failed" Never,
     JobNotUpdated "job_not_updated" Never,
     RolloutHeld "rollout_held" IfItLasts,

@@ -4,8 +4,8 @@ use super::app_states::{AppRow, AppStates};
 use super::job_states::JobStates;
 use super::problem_list::{Kind, Problems};
 use super::{backups, certificates, grants, job_warnings, key_warnings, masters, network, notifier_warnings};
+use super::{failovers, standbys, unmatched, waits};
 use super::{operator_warnings, reserve_warnings, rotation, spread_warnings, usage_warnings, volume_warnings, warnings};
-use super::{standbys, unmatched, waits};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::task_index::TaskIndex;
@@ -48,6 +48,7 @@ pub(super) fn add_of_state<'a>(
     warnings::add_apps(&apps, &survey.apps, problems);
     waits::add(&apps, &survey.apps, problems);
     unmatched::add(state, problems);
+    failovers::add(state, now, problems);
     warnings::add_jobs(state, &survey.jobs, waiting_dependents, now, problems);
     warnings::add_runs(state, queue, now, problems);
     warnings::add_nodes(state, now, problems);

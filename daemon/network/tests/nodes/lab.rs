@@ -154,6 +154,7 @@ impl Node {
             reachable: BTreeMap::new(),
             app_range: Some(Subnet::around([10, 223, 128, 0].into(), 17)),
             apps: BTreeMap::new(),
+            fenced: BTreeMap::new(),
             is_partial: false,
         };
         let mut node = Self { place: switch.machine(number), plan, service: None, wireguard_go: None };

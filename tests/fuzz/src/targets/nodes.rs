@@ -33,6 +33,7 @@ pub(super) fn agent_messages(bytes: &[u8]) {
             }
             AgentMessage::Heartbeat => SessionInput::Heartbeat,
             AgentMessage::Statuses { statuses } => SessionInput::Statuses(statuses),
+            AgentMessage::RenewLeases(request) => SessionInput::RenewLeases(request),
             AgentMessage::Goodbye { absence } => SessionInput::Goodbye(absence),
             AgentMessage::ServicesApplied(_)
             | AgentMessage::UsedServices { .. }
@@ -76,6 +77,7 @@ pub(super) fn master_messages(bytes: &[u8]) {
                 Input::Assigned(Assignment { generation, full, tasks, removed, volumes })
             }
             MasterMessage::Acknowledge { statuses } => Input::Acknowledged(statuses),
+            MasterMessage::LeasesRenewed(renewal) => Input::LeasesRenewed(renewal),
             MasterMessage::OpenLogs { query, .. } => {
                 check_query(query);
                 continue;

@@ -400,7 +400,13 @@ fn instance_of(task: &Task, address: IpAddr, ports: Vec<u16>, state: InstanceSta
         let ports = ports.iter().map(|port| inner(port).map_or(0, |mapping| mapping.container_port)).collect();
         OwnNetwork { address: task.spec.cluster_address(), ports }
     });
-    ServiceInstance { own, number: task.spec.instance_number(), ..ServiceInstance::new(address, ports, state) }
+    let (number, is_fenced) = (task.spec.instance_number(), is_fenced(task));
+    ServiceInstance { own, number, is_fenced, ..ServiceInstance::new(address, ports, state) }
+}
+
+/// See [`ServiceInstance::is_fenced`].
+fn is_fenced(task: &Task) -> bool {
+    task.spec.options.write_lease.is_some() && task.unreachable_since.is_some()
 }
 
 /// Returns the service of an app, and when an instance becomes ready without any event. The ready instances of `before` have settled.
@@ -426,6 +432,7 @@ fn service_of(
         let state = match instance.state() {
             _ if instance.is_being_killed() => InstanceState::Draining,
             TaskState::Killing => InstanceState::Draining,
+            _ if is_fenced(task) => InstanceState::NotReady,
             TaskState::Running if settling.is_up(instance, now) => InstanceState::Ready,
             TaskState::Unreachable if instance.passes_checks() && !is_down() && !task.is_shut_down() => {
                 unreachable.push(instance.id().clone());

@@ -56,6 +56,7 @@ impl TaskSpec {
             let (position, after) = (steps.len(), lasting(&steps));
             let user_key = self.user_key(task).to_owned();
             let id = step_id(task, &name);
+            spec.options.write_lease = self.options.write_lease;
             spec.options.step_of =
                 Some(Box::new(StepOf { task: task.clone(), name, kind, position, after, has_held_network, user_key }));
             // The instance has asked the registry already.

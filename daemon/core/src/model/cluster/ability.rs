@@ -82,6 +82,8 @@ pub enum Ability {
     PortChecks,
     /// It reports that an instance has run for its settling time. No task needs this.
     ConfirmedSettling,
+    /// It enforces [write leases](crate::model::volumes::write_lease). A task on another agent gets none, and does not fail over.
+    WriteLeases,
     /// It runs the `init` and the `sidecars` of apps, and makes scratch directories.
     Sidecars,
     /// It connects tasks to the [cluster network](crate::model::cluster::network).
@@ -118,7 +120,7 @@ macro_rules! named {
     };
 }
 
-named!(PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", LocalCopies "local-copies", Backups "backups", SafeRepositories "safe-repositories", BackupParts "backup-parts", Rotations "rotations", RegistrySettings "registry-settings", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", RouteVersions "route-versions", PortChecks "port-checks", ConfirmedSettling "confirmed-settling", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
+named!(PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", LocalCopies "local-copies", Backups "backups", SafeRepositories "safe-repositories", BackupParts "backup-parts", Rotations "rotations", RegistrySettings "registry-settings", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", RouteVersions "route-versions", PortChecks "port-checks", ConfirmedSettling "confirmed-settling", WriteLeases "write-leases", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -178,6 +180,7 @@ impl fmt::Display for Ability {
             Self::RouteVersions => ("routes of earlier versions", "them"),
             Self::PortChecks => ("checks of routed ports", "them"),
             Self::ConfirmedSettling => ("reports of settling times", "them"),
+            Self::WriteLeases => ("standby.failover", "it"),
             Self::Sidecars => ("init, sidecars and scratch", "them"),
             Self::Files => ("files", "them"),
             Self::PathsInFiles => ("files", "store paths in their text"),

@@ -262,6 +262,8 @@ pub enum Feature {
     PortChecks,
     /// Agents report that an instance has run for its settling time.
     ConfirmedSettling,
+    /// Tasks have a write lease, and the leader promotes a standby when that has ended.
+    Failovers,
     /// A failed rollout records whether it has only waited for another app.
     FailureCauses,
     /// Apps record how their instances have ended, and tasks and runs have the notes of their start.
@@ -296,6 +298,7 @@ impl Feature {
             Standbys => 14,
             EmptyVolumes | Spreading | AppPriorities => 14,
             BridgeSizes => 13,
+            Failovers => 14,
             PendingJobs => 14,
             Configurations => 14,
             OwnDependencies | NamedDefaults | PathsInFiles => 14,

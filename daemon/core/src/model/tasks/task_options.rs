@@ -17,6 +17,7 @@ use crate::model::tasks::secret_template::{SecretTemplate, SecretVariable};
 use crate::model::tasks::system::Service;
 use crate::model::time::Millis;
 use crate::model::volumes::volume::VolumeRequest;
+use crate::model::volumes::write_lease::WriteLease;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -78,6 +79,9 @@ pub struct TaskOptions {
     /// a definition never has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settling: Option<Millis>,
+    /// Set if it writes volumes that can fail over. The leader sets it at the launch; a definition never has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub write_lease: Option<WriteLease>,
     /// Set if it is a [one-off task](crate::model::apps::one_off) of its app. The leader sets it at the launch; a definition never has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_off: Option<OneOffKind>,
@@ -147,6 +151,7 @@ impl TaskOptions {
             has_cluster_names,
             routed_ports: _,
             settling: _,
+            write_lease,
             one_off,
             init: _,
             sidecars: _,
@@ -172,6 +177,7 @@ impl TaskOptions {
             (status_check.is_some(), Feature::StatusChecks, Ability::StatusChecks),
             (*has_terminal, Feature::Terminals, Ability::Terminals),
             (network.is_some() || *has_cluster_names, Feature::ClusterNetwork, Ability::ClusterNetwork),
+            (write_lease.is_some(), Feature::Failovers, Ability::WriteLeases),
             (*one_off == Some(OneOffKind::BeforeDeploy), Feature::OneOffs, Ability::OneOffs),
             (*one_off == Some(OneOffKind::Requested), Feature::OneOffs, Ability::Exec),
             (*one_off == Some(OneOffKind::Prefetch), Feature::Prefetches, Ability::Prefetches),

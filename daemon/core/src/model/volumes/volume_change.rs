@@ -1,6 +1,7 @@
 //! What operators do with volumes, and the steps of the leader that follow. [`crate::model::volumes::volume_transfer`] has the phases.
 
 use crate::model::ids::{AgentId, TaskId, VolumeId};
+use crate::model::time::Timestamp;
 use crate::model::volumes::standby::{Promotion, StandbyId, StandbyStep};
 use crate::model::volumes::volume::{VOLUMES_MAX, Volume};
 use crate::model::volumes::volume_transfer::Transfer;
@@ -38,6 +39,9 @@ pub enum VolumeChange {
     Abort { transfer: String, why: String },
     /// A step of a [standby](crate::model::volumes::standby).
     ChangeStandby { of: StandbyId, step: StandbyStep },
+    /// The leader has waited until the [write leases](crate::model::volumes::write_lease) of an instance have ended, whose agent has not been
+    /// up since that time. Its tasks are expunged. Only together with the promotion.
+    EndLeases { of: StandbyId, lost_since: Timestamp },
     /// Makes the standby of an instance its volumes. The former ones are superseded, and their tasks killed.
     Promote(Promotion),
     /// An agent has the directories of these [copies](crate::model::volumes::volume_copy), and lacks the `missing` ones.
@@ -134,6 +138,7 @@ impl fmt::Display for VolumeChange {
             Self::Switch { transfer } => write!(f, "transfer {transfer} is complete"),
             Self::Abort { transfer, why } => write!(f, "transfer {transfer} is aborted: {why}"),
             Self::ChangeStandby { of, step } => write!(f, "the standby of {of} {step}"),
+            Self::EndLeases { of, .. } => write!(f, "the leases of {of} have ended"),
             Self::Promote(Promotion { of, round, .. }) => write!(f, "round {round} of the standby of {of} is promoted"),
             Self::RecordListing { agent, copies, missing } => {
                 write!(f, "agent {agent} has {} copies of volumes, and lacks {} directories", copies.len(), missing.len())

@@ -32,6 +32,9 @@ pub struct Copies {
     pub unlisted: Table<AgentId, bool>,
     /// The volumes whose agents lacked their directories then.
     pub missing: Table<VolumeId, ()>,
+    /// One superseded copy of each failover, with the moment of the data that has replaced it.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub failed_over: Table<VolumeId, Timestamp>,
 }
 
 /// A directory, as its agent lists it.
@@ -68,6 +71,7 @@ impl Copies {
     }
 
     pub(crate) fn take(&mut self, id: &VolumeId) -> Option<Volume> {
+        self.failed_over.remove(id);
         self.found.remove(id).or(self.superseded.remove(id)).map(std::sync::Arc::unwrap_or_clone)
     }
 }

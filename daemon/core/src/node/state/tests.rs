@@ -10,6 +10,7 @@ use crate::node::unit::contents_tests;
 use crate::node::unit::{ActiveState, FetchPlan, ListedUnit, UnitChange, unit_name};
 use std::convert::Infallible;
 
+mod leases;
 mod restarts;
 mod sidecars;
 mod signals;

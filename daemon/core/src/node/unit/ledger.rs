@@ -246,6 +246,11 @@ impl LedgerTask {
         self.phase == Phase::NotStarted && self.status.as_ref().is_some_and(|status| status.state != TaskState::Staging)
     }
 
+    /// Whether systemd may have been asked to start it or one of its steps.
+    pub(crate) fn has_begun(&self) -> bool {
+        self.phase != Phase::NotStarted || self.waits_for_steps()
+    }
+
     /// Whether it is a [step](TaskSpec::steps). The masters do not know it: it counts as assigned while the ledger has its instance,
     /// and its statuses as acknowledged.
     pub fn is_step(&self) -> bool {

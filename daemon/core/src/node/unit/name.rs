@@ -203,7 +203,7 @@ fn shortened(name: String, whole: &str, taken: usize) -> String {
 }
 
 /// FNV-1a, 64 bits. Unlike the hashers of std it is guaranteed to be stable.
-fn hash(text: &str) -> u64 {
+pub(super) fn hash(text: &str) -> u64 {
     text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }
 

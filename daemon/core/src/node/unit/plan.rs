@@ -6,6 +6,7 @@ use super::devices::{self, DeviceGrant};
 use super::environment::EnvironmentFile;
 use super::exec_start::exec;
 use super::facts::NodeFacts;
+use super::lease;
 use super::limits::{self, limits};
 use super::name::{part_of_slice, sandbox_directory, slice_for_one, slice_of, unit_name, volume_directory};
 use super::network;
@@ -182,6 +183,7 @@ pub fn plan_with_devices(
     if let Some(before) = units_before(task, spec) {
         sandbox::append(&mut properties, "After", before);
     }
+    lease::bind(&mut properties, task, spec);
     contents::add(&mut properties, task, spec, facts);
     let properties = properties.into_iter().collect();
     Ok(UnitPlan {
@@ -282,6 +284,7 @@ fn requested_properties(spec: &TaskSpec) -> Vec<(String, PropertyValue)> {
         has_cluster_names: _,
         routed_ports: _,
         settling: _,
+        write_lease: _,
         one_off: _,
         init: _,
         sidecars: _,

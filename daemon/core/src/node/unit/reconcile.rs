@@ -8,6 +8,7 @@ pub use all_tasks::reconcile;
 use super::devices::{self, DeviceGrant, Holders, NoGrant};
 use super::facts::NodeFacts;
 use super::fetch::Fetch;
+use super::lease::LeaseState;
 use super::ledger::{Ledger, LedgerTask, Phase};
 use super::missing_program::message_with_hint;
 use super::name::unit_name;
@@ -60,6 +61,8 @@ pub struct ReconcileInput<'a> {
     pub has_full_assignment: bool,
     /// How long the node has had no leader; zero if it has one.
     pub leaderless_for: Duration,
+    /// The write leases of the tasks that have one. A step has that of its instance.
+    pub leases: &'a BTreeMap<TaskId, LeaseState>,
     /// Whether this process has looked for a leader in vain for [`MASTERS_AWAY`](crate::model::apps::restarts::MASTERS_AWAY).
     pub are_masters_away: bool,
     /// The current time.
@@ -194,6 +197,8 @@ impl<'a> TaskInput<'a> {
         } else if let Some(why) = &self.task.kill {
             let message = format!("{why}; it had not been started");
             actions.extend(self.report(&DerivedStatus::new(TaskState::Killed, Reason::KillRequested, message), None));
+        } else if let Some(ended) = self.ended_write_lease() {
+            actions.extend(self.report(&DerivedStatus { state: TaskState::Lost, ..ended }, None));
         } else if !self.has_operation {
             match self.unit.filter(|unit| unit.is_loaded) {
                 // The masters have a status that the ledger does not contain, so the ledger was lost. The task may have run,
@@ -330,6 +335,19 @@ impl<'a> TaskInput<'a> {
     /// Why the node itself must stop an assigned task: its lease has expired, so the masters may be starting the next
     /// run elsewhere.
     fn expired_lease(&self) -> Option<DerivedStatus> {
+        self.ended_write_lease().or_else(|| self.expired_lease_of_run())
+    }
+
+    /// systemd stops such a task even without the agent. A step only follows its instance.
+    fn ended_write_lease(&self) -> Option<DerivedStatus> {
+        let lease =
+            self.task.spec.options.write_lease.filter(|_| self.input.leases.get(self.id) == Some(&LeaseState::Ended))?;
+        let term = format_duration(lease.term);
+        let message = format!("no leader renewed its lease for {term}, so a standby may have replaced its volumes");
+        Some(DerivedStatus::new(TaskState::Killing, Reason::AgentUnreachable, message))
+    }
+
+    fn expired_lease_of_run(&self) -> Option<DerivedStatus> {
         let leaderless_for = self.input.leaderless_for;
         let lease = self.task.spec.lease.filter(|lease| !leaderless_for.is_zero() && leaderless_for >= lease.to_duration())?;
         let message =
@@ -340,6 +358,10 @@ impl<'a> TaskInput<'a> {
     fn start(&self, reason: &'static str, budget: &mut StartBudget, actions: &mut Vec<UnitAction>) {
         if let Some(expired) = self.expired_lease() {
             return actions.extend(self.report(&DerivedStatus { state: TaskState::Lost, ..expired }, None));
+        }
+        let lease = self.input.leases.get(self.task.spec.assigned_task(self.id));
+        if self.task.spec.options.write_lease.is_some() && lease != Some(&LeaseState::Held) {
+            return;
         }
         let restart = self.next_restart().map(Box::new);
         let has_run = restart.is_some() || self.task.restarts().is_some();
@@ -606,9 +628,12 @@ impl<'a> TaskInput<'a> {
     fn next_status(&self, derived: &DerivedStatus, unit: Option<&ObservedUnit>) -> Option<TaskStatus> {
         let last = self.task.status.as_ref();
         // A kill because of an expired lease is reported to the masters as a lost task, not as a requested kill.
-        let derived = &match self.task.is_killed_by_node() {
-            true => derived.clone().by_node(),
-            false => derived.clone(),
+        let has_failed = matches!(derived.state, TaskState::Failed | TaskState::Killed | TaskState::Dropped);
+        let derived = &match self.ended_write_lease().filter(|_| has_failed && self.task.kill_reason().is_none()) {
+            // systemd has stopped it before the agent could.
+            Some(ended) => DerivedStatus { state: TaskState::Lost, exit: derived.exit, at: derived.at, ..ended },
+            None if self.task.is_killed_by_node() => derived.clone().by_node(),
+            None => derived.clone(),
         };
         let invocation = match (&self.task.phase, unit) {
             (Phase::Started { invocation, .. }, _) => Some(invocation.clone()),

@@ -98,6 +98,7 @@ impl ClusterState {
             }
             VolumeChange::Abort { transfer, .. } => require(self.volumes_in_transfer(transfer).next().is_some()),
             VolumeChange::ChangeStandby { of, step } => require(self.accepts_step(of, step)),
+            VolumeChange::EndLeases { of, lost_since } => require(self.may_end_leases(of, *lost_since)),
             VolumeChange::Promote(promotion) => self.check_promotion(promotion),
             VolumeChange::RecordListing { agent, .. } => require(self.agents.contains_key(agent)),
             VolumeChange::RecordNoListing { agent } => require(self.copies.unlisted.contains_key(agent)),
@@ -166,6 +167,7 @@ impl ClusterState {
                 ids_in(self, transfer).iter().for_each(|id| self.abort_transfer(id, why, events));
             }
             VolumeChange::ChangeStandby { of, step } => self.change_standby(of, step, events.at),
+            VolumeChange::EndLeases { of, .. } => self.end_leases(of, events),
             VolumeChange::Promote(promotion) => self.promote(promotion, events),
             VolumeChange::RecordListing { agent, copies, missing } => {
                 self.record_listing(agent, copies, missing);

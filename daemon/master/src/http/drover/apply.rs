@@ -7,6 +7,7 @@ mod backup_warnings;
 mod changes;
 mod definitions;
 mod errors;
+mod failover_warnings;
 mod job_warnings;
 mod network_warnings;
 mod notifier_warnings;
@@ -171,6 +172,7 @@ fn plan(
     ProposeError::check_cluster_version(state, &plan.commands)?;
     plan.warnings.extend(job_warnings::of(state, &plan.commands));
     plan.warnings.extend(network_warnings::of(state, &plan.commands));
+    plan.warnings.extend(failover_warnings::of(state, &plan.commands));
     plan.warnings.extend(port_warnings::of(state, &plan.commands));
     plan.warnings.extend(backup_warnings::of(&plan.commands));
     plan.warnings.extend(notifier_warnings::of(state, &definitions.valid, &plan.commands));

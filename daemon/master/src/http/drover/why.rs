@@ -8,8 +8,8 @@ use crate::http::api::Api;
 use crate::http::listing::count;
 use crate::http::problem::ProblemResponse;
 use crate::views::{
-    ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, blocked_warning, certificate_warnings, closed_warning, forced_stop,
-    given_up, job_notes, lost_volumes, routing_errors, standbys, way_out_of,
+    ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, blocked_warning, certificate_warnings, closed_warning, failovers,
+    forced_stop, given_up, job_notes, lost_volumes, routing_errors, standbys, way_out_of,
 };
 use drover_api::drover::{
     ApiVersion, End, NodeReason, NodeReasons, RolloutStatus, Subject, SubjectKind, TaskHealth, Waiting, Why, health_cause,
@@ -171,6 +171,7 @@ pub(crate) fn of_app(
         lost.as_ref().map(|(launch, _)| {
             format!("a lost instance of the old version waits for its replacement: {}", launch.explanation())
         }),
+        failovers::outlook(state, app, now),
         lost_volumes(state, record),
         one_off_wait(state, queue, record, now),
         state.tasks_of_app(id).find_map(|task| container_warning(&app.routes, task)),
@@ -190,7 +191,7 @@ pub(crate) fn of_app(
             .map(|(launch, app)| launch.to_api(needs(app)))
             .collect_vec(),
         not_served: Vec::new(),
-        warnings: Vec::from_iter(forced_stop(record)),
+        warnings: forced_stop(record).into_iter().chain(failovers::warnings(state, app, now)).collect_vec(),
         ends: End::of_app(record).collect_vec(),
         summary,
     }

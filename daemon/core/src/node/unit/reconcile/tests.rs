@@ -127,6 +127,7 @@ impl Given {
             facts: &facts(self.boot.unwrap_or("b1")),
             has_full_assignment: self.has_full_assignment,
             leaderless_for: self.leaderless_for,
+            leases: &BTreeMap::new(),
             are_masters_away: false,
             now: Timestamp(9),
         })
@@ -622,6 +623,7 @@ fn simultaneous_starts_are_spread_over_slices() {
         facts: &facts("b1"),
         has_full_assignment: true,
         leaderless_for: Duration::ZERO,
+        leases: &BTreeMap::new(),
         are_masters_away: false,
         now: Timestamp(1),
     };
@@ -663,6 +665,7 @@ fn the_oldest_tasks_start_first_and_owners_take_turns() {
             facts: &facts("b1"),
             has_full_assignment: true,
             leaderless_for: Duration::ZERO,
+            leases: &BTreeMap::new(),
             are_masters_away: false,
             now: Timestamp(1),
         });
@@ -837,6 +840,7 @@ impl Node {
             facts: &facts(&self.boot()),
             has_full_assignment: self.has_full_assignment,
             leaderless_for: Duration::ZERO,
+            leases: &BTreeMap::new(),
             are_masters_away: false,
             now: Timestamp(1),
         });
