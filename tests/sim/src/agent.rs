@@ -1,5 +1,6 @@
 //! A simulated agent: drover's own decision logic ([`drover_core::node`]) with a simulated disk, systemd and network.
 
+mod leases;
 mod process;
 mod session;
 mod units;
@@ -15,6 +16,7 @@ use drover_core::model::cluster::network::NodeNetwork;
 use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::tasks::resources::{Ports, Scalars};
 use drover_core::model::time::Millis;
+use drover_core::model::volumes::write_lease::Renewal;
 use drover_core::node::unit::{Ledger, Record, UnitChange, ledger_text};
 use drover_core::node::{AgentState, Effect, Keepalive, MasterDetector, ProbeSchedule};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +32,7 @@ pub(crate) enum ToAgent {
     Ping,
     Assign(Assignment),
     Acknowledge(Vec<(TaskId, u64)>),
+    LeasesRenewed(Renewal),
     Goodbye(Option<Millis>),
 }
 
@@ -58,6 +61,10 @@ pub(crate) struct Machine {
     /// The agent or systemd may not work properly until then.
     impaired_until: Ms,
     booted_at: Ms,
+    /// The whole machine is paused until then, so none of its units writes.
+    stands_until: Ms,
+    /// The files with the ends of write leases, by the monotonic clock.
+    leases: BTreeMap<TaskId, Duration>,
     /// Time of the last contact with a leader since the machine booted.
     last_contact: Option<Ms>,
     /// When the agent will treat its leader as lost unless it receives another message, by the agent's monotonic clock.
@@ -134,6 +141,8 @@ impl Machine {
             reloading_until: 0,
             impaired_until: 0,
             booted_at: 0,
+            stands_until: 0,
+            leases: BTreeMap::new(),
             last_contact: None,
             leader_until: Duration::ZERO,
             pending_crash: None,

@@ -64,6 +64,8 @@ pub enum Mutant {
     CountsMainOnly,
     /// An agent ignores the leases of runs.
     IgnoresLeases,
+    /// A leader promotes a standby when the term of a write lease is over, without waiting for the stop of its task.
+    FailsOverEarly,
     /// A leader acknowledges status updates for the frameworks.
     AcknowledgesUnread,
     /// A leader acknowledges notices that their receiver has not got.
@@ -96,7 +98,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All mutants with their names on the command line.
-    pub const ALL: [(&'static str, Mutant); 24] = [
+    pub const ALL: [(&'static str, Mutant); 25] = [
         ("acts-first", Mutant::ActsFirst),
         ("never-syncs", Mutant::NeverSyncs),
         ("takes-old-assignments", Mutant::TakesOldAssignments),
@@ -107,6 +109,7 @@ impl Mutant {
         ("raises-unasked", Mutant::RaisesUnasked),
         ("counts-main-only", Mutant::CountsMainOnly),
         ("ignores-leases", Mutant::IgnoresLeases),
+        ("fails-over-early", Mutant::FailsOverEarly),
         ("acknowledges-unread", Mutant::AcknowledgesUnread),
         ("acknowledges-unsent", Mutant::AcknowledgesUnsent),
         ("keeps-subscriptions", Mutant::KeepsSubscriptions),

@@ -21,6 +21,7 @@ use drover_core::leader::{Decision, LaunchQueue, Scheduler};
 use drover_core::model::frameworks::framework::Launch;
 use drover_core::model::ids::{AgentId, FrameworkId};
 use drover_core::model::time::{Millis, Timestamp};
+use drover_core::model::volumes::write_lease::Renewal;
 use drover_core::state::{ClusterState, Rejection, STATE_VERSION};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -129,6 +130,8 @@ struct OpenSession {
     inbox: VecDeque<SessionInput>,
     /// Whether a proposal of the session has no result yet.
     is_proposing: bool,
+    /// The requests for leases that wait for a majority.
+    renewals: Vec<(Confirmation, Renewal)>,
 }
 
 /// What the leader's loop does.

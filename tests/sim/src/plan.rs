@@ -231,6 +231,10 @@ pub enum Request {
     Resume { agent: usize },
     /// Does something with one of the volumes.
     Volume { nth: usize, action: VolumeAction },
+    /// Gives an app a standby with this `failover`. Only for [scripted](crate::Options::is_scripted) runs: nothing renews it.
+    SetFailover { app: u8, failover: Ms },
+    /// Records a whole round of the standby of an app's first instance, on another agent.
+    RenewStandby { app: u8 },
     /// A request about backups or keys.
     Backups(BackupAction),
 }
@@ -395,6 +399,9 @@ pub enum Fault {
     DiskSlow { master: usize, sync: Ms, span: Ms },
     /// A machine's wall clock is changed by this many milliseconds.
     ClockStep { place: Place, by: i64 },
+    /// An agent's machine stands still, with its monotonic clock, for `lost` milliseconds of each second. With 1000 it is a paused virtual
+    /// machine.
+    SlowClock { agent: usize, lost: Ms, span: Ms },
     /// `systemctl daemon-reload`, during which systemd does not respond.
     Reload { agent: usize, span: Ms },
     /// The agent has no connection to D-Bus.

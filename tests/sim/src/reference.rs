@@ -469,6 +469,7 @@ impl Reference {
 
 fn may_remove_tasks(command: &Command) -> bool {
     matches!(command, Command::RecordStatus { .. } | Command::ExpungeTask { .. } | Command::RemoveAgent { .. })
+        || command.members().iter().any(|member| matches!(member, Command::ChangeVolumes { .. }))
 }
 
 fn no_acknowledged_write_is_lost(acknowledged: Option<&u64>, committed: u64, index: u64) -> Result<(), Violation> {

@@ -81,6 +81,7 @@ fn faults_have_their_machines(plan: &Plan) -> bool {
         Fault::Disconnect { agent }
         | Fault::StopAgent { agent, .. }
         | Fault::Reload { agent, .. }
+        | Fault::SlowClock { agent, .. }
         | Fault::BusLost { agent, .. }
         | Fault::SignalsLost { agent, .. }
         | Fault::JournalUnavailable { agent, .. }

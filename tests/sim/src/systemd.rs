@@ -9,7 +9,7 @@ use drover_core::node::unit::{
     ActiveState, FIELD_TASK, JournalResult, ListedUnit, ObservedUnit, PropertyValue, StartError, UnitChange, UnitPlan,
 };
 use drover_core::node::{CallError, Completion, Effect, StartOutcome};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Behaviour of a task's program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +60,8 @@ struct Unit {
     /// `MemoryMax=`; 0 without a limit.
     memory_max: u64,
     frozen_until: u64,
+    /// The unit of its write lease.
+    lease: Option<String>,
     /// The call that started the unit, while its unit job runs.
     starter: Option<(CallId, TaskId)>,
     /// The calls that stop the unit, while their unit job runs.
@@ -109,6 +111,8 @@ pub(crate) struct Output {
 #[derive(Debug, Default)]
 pub(crate) struct Systemd {
     units: BTreeMap<String, Unit>,
+    /// The units of write leases that run.
+    pub(crate) leases: BTreeSet<String>,
     /// Results by invocation id, and the newest result of each unit by its name.
     journal: BTreeMap<String, JournalResult>,
     invocations: u64,
@@ -131,6 +135,7 @@ impl Systemd {
     /// The machine reboots.
     pub(crate) fn reboot(&mut self, manager_started_at: u64) {
         self.units.clear();
+        self.leases.clear();
         self.boot += 1;
         self.manager_started_at = manager_started_at;
     }
@@ -237,6 +242,14 @@ impl Systemd {
             let outcome = StartOutcome::Rejected(StartError::BadUnit("no such property".into()));
             return output.replies.push((call, Completion::Started { task, unit: name, outcome }));
         }
+        let lease = match property("BindsTo") {
+            Some(PropertyValue::Texts(units)) => units.iter().find(|unit| unit.starts_with("droverd-lease-")).cloned(),
+            _ => None,
+        };
+        if lease.as_ref().is_some_and(|lease| !self.leases.contains(lease)) {
+            let outcome = StartOutcome::Rejected(StartError::Resources("its lease has ended".into()));
+            return output.replies.push((call, Completion::Started { task, unit: name, outcome }));
+        }
         let grace = match property("TimeoutStopUSec") {
             Some(PropertyValue::U64(micros)) => micros / 1000,
             _ => 10_000,
@@ -271,6 +284,7 @@ impl Systemd {
             grace,
             memory_max: memory_max(&properties),
             frozen_until: 0,
+            lease,
             starter,
             stoppers: Vec::new(),
         };
@@ -281,12 +295,24 @@ impl Systemd {
         output.scheduled.push(Scheduled { after, unit: name, invocation, action: Action::Execute });
     }
 
+    /// Stops the units that are bound to a lease.
+    pub(crate) fn end_lease(&mut self, lease: &str, random: u64) -> Output {
+        self.leases.remove(lease);
+        let bound = self.units.iter().filter(|(_, unit)| unit.lease.as_deref() == Some(lease));
+        let names: Vec<String> = bound.map(|(name, _)| name.clone()).collect();
+        let mut output = Output::default();
+        for name in &names {
+            self.stop(None, name, random, &mut output);
+        }
+        output
+    }
+
     fn next_invocation(&mut self) -> String {
         self.invocations += 1;
         format!("b{}i{}", self.boot, self.invocations)
     }
 
-    /// `call` is `None` if an operator stops the unit.
+    /// `call` is `None` if an operator or the end of a lease stops the unit.
     fn stop(&mut self, call: Option<CallId>, name: &str, random: u64, output: &mut Output) {
         let Some(unit) = self.units.get_mut(name) else {
             let outcome = Err(CallError::NoSuchUnit);

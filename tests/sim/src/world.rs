@@ -19,7 +19,7 @@ use crate::rng::Rng;
 use crate::systemd::{CallId, Scheduled};
 use crate::{Coverage, Failure, Mutant, Options};
 use drover_core::leader::session::SessionInput;
-use drover_core::model::ids::VolumeId;
+use drover_core::model::ids::{TaskId, VolumeId};
 use drover_core::model::time::{Now, Timestamp};
 use drover_core::node::{Completion, Effect};
 use std::cmp::Reverse;
@@ -97,6 +97,18 @@ pub(crate) enum Event {
         agent: usize,
         boot: u64,
         action: Scheduled,
+    },
+    /// The unit of a write lease reads its end.
+    Lease {
+        agent: usize,
+        boot: u64,
+        task: TaskId,
+    },
+    /// The next second of a [slow clock](crate::Fault::SlowClock) begins.
+    SlowClock {
+        agent: usize,
+        lost: Ms,
+        until: Ms,
     },
     /// A client sends its request.
     Client(Client),
@@ -403,6 +415,8 @@ impl World {
             Event::Start { .. }
             | Event::Call { .. }
             | Event::Unit { .. }
+            | Event::Lease { .. }
+            | Event::SlowClock { .. }
             | Event::Client(_)
             | Event::Fault(_)
             | Event::KillLeader { .. }
@@ -438,6 +452,8 @@ impl World {
             }
             Event::Signals { agent, incarnation } => self.receive_signals(agent, incarnation),
             Event::Unit { agent, boot, action } => self.run_unit_action(agent, boot, &action),
+            Event::Lease { agent, boot, task } => self.check_lease(agent, boot, task),
+            Event::SlowClock { agent, lost, until } => self.stand_still(agent, lost, until),
             Event::Client(client) => self.send_request(client),
             Event::Framework(step) => self.run_framework(step),
             Event::Fault(number) => self.inject_fault(number),

@@ -27,6 +27,7 @@ impl World {
             (machine.booted_at, machine.last_contact) = (now, None);
             let manager_started_at = u64::try_from(EPOCH + now as i64 + machine.clock_offset).unwrap_or(0);
             machine.systemd.reboot(manager_started_at);
+            machine.leases.clear();
             (machine.reloading_until, machine.bus_lost_until) = (0, 0);
         }
         machine.incarnation += 1;
@@ -54,6 +55,7 @@ impl World {
         self.agents[number].last_contact = self.agents[number].last_contact.map(|at| at.min(now));
         let last_contact = self.agents[number].last_contact.map(|at| Duration::from_millis(at - clock_start));
         let state = AgentState::new(ledger, facts, boot_id, last_contact, self.clock(Place::Agent(number), clock_start));
+        let state = state.with_leases(self.agents[number].leases.clone());
         note!(self, "agent {number} starts");
         self.agents[number].proc = Some(Box::new(Proc {
             state,
@@ -237,6 +239,7 @@ impl World {
             let verdict = verdict.and_then(|()| terminated_tasks_have_no_process(&ledger, &machine.systemd));
             self.check(verdict);
         }
+        self.tend_leases(number);
         let crash_after = match pending_crash {
             Some((Crash::AfterWrite(count), is_power_cut, down)) if has_written => Some((count, is_power_cut, down)),
             _ => None,

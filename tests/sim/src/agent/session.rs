@@ -124,6 +124,7 @@ impl World {
             ToAgent::Welcome { .. } => self.handle_input(number, Input::LeaderConnected),
             ToAgent::Assign(assignment) => self.handle_input(number, Input::Assigned(assignment)),
             ToAgent::Acknowledge(statuses) => self.handle_input(number, Input::Acknowledged(statuses)),
+            ToAgent::LeasesRenewed(renewal) => self.handle_input(number, Input::LeasesRenewed(renewal)),
             ToAgent::Goodbye(absence) => {
                 self.coverage.goodbyes += 1;
                 let stopping = self.agents[number].proc.as_ref().and_then(|proc| proc.stopping);

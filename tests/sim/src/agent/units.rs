@@ -106,7 +106,7 @@ impl World {
     }
 
     /// `incarnation`: the agent's process that made the call, if there was one.
-    fn handle_output(&mut self, number: usize, incarnation: Option<u64>, output: Output) {
+    pub(super) fn handle_output(&mut self, number: usize, incarnation: Option<u64>, output: Output) {
         let id = self.agents[number].id();
         if let Some(task) = &output.started {
             self.coverage.starts += 1;
@@ -130,7 +130,7 @@ impl World {
             let neighbours = neighbours.map(|other| self.reference.steps.instance_of(other));
             let verdict = self.reference.writers.data_has_one_writer(task, neighbours);
             self.check(verdict);
-            let machines = self.agents.iter().filter(|machine| machine.is_powered);
+            let machines = self.agents.iter().filter(|machine| machine.is_powered && machine.stands_until <= self.now);
             let all =
                 machines.flat_map(|machine| machine.systemd.up().filter(|other| !machine.changed_by_operator.contains(*other)));
             let all: Vec<_> = all.collect();

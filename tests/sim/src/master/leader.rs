@@ -11,6 +11,7 @@ use crate::reference::{
     offers_stay_within_limits, runs_follow_their_policies,
 };
 use crate::world::{AGENT_TIMEOUT, RESTART_PAUSE, SILENCE_TIMEOUT, World, note};
+use drover_core::decide::failovers;
 use drover_core::leader::frameworks::FrameworkEvent;
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{Decision, Next, REJECTED_PAUSE, Scheduler};
@@ -112,6 +113,9 @@ impl World {
             scheduler.drop_wakeups(&proc.state, now);
         }
         let mut decision = scheduler.decide(&proc.state, &last_contact, now, &mut new_id);
+        if self.mutant == Some(Mutant::FailsOverEarly) {
+            decision.commands.extend(early_failovers(&proc.state, now));
+        }
         self.coverage.missed_wakeups += decision.missed.len() as u64;
         let ended = without_outstanding(offers, &scheduler);
         // A decision may also end offers that it has made itself.
@@ -225,6 +229,14 @@ impl World {
         let leader = leading.next();
         leader.filter(|_| leading.next().is_none())
     }
+}
+
+/// See [`Mutant::FailsOverEarly`].
+fn early_failovers(state: &ClusterState, now: Now) -> impl Iterator<Item = Command> {
+    state.standbys.values().filter_map(move |standby| {
+        let (failover, term) = (failovers::plan(state, &standby.id)?, state.standby_policy(&standby.id)?.failover?);
+        failover.command(now.time).filter(|_| now.time.since(failover.lost_since) >= term)
+    })
 }
 
 fn the_sweep_finds_nothing(decision: &Decision) -> Result<(), Violation> {

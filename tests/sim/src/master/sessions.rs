@@ -28,7 +28,7 @@ impl World {
         let session = Session::new(machine.id(), HEARTBEAT, now);
         // The request to connect contains the hello.
         let inbox = VecDeque::from([SessionInput::Hello(Box::new(machine.info()))]);
-        proc.sessions.insert(id, OpenSession { session, inbox, is_proposing: false });
+        proc.sessions.insert(id, OpenSession { session, inbox, is_proposing: false, renewals: Vec::new() });
         self.coverage.sessions += 1;
         self.reply_to_dial(id, DialReply::Accepted);
         self.run_master(number);
@@ -73,6 +73,7 @@ impl World {
             SessionOutput::Ping => ToAgent::Ping,
             SessionOutput::Assign(assignment) => ToAgent::Assign(assignment),
             SessionOutput::Acknowledge(statuses) => ToAgent::Acknowledge(statuses),
+            SessionOutput::LeasesRenewed(renewal) => ToAgent::LeasesRenewed(renewal),
             SessionOutput::Withdrawn => unreachable!("simulated agents announce no shutdown before their Goodbye"),
             SessionOutput::Goodbye(absence) => ToAgent::Goodbye(absence),
         };
@@ -92,6 +93,7 @@ impl World {
         }
         match open.session.handle(message, &proc.state, now) {
             Ok(SessionEffect::Send(messages)) => self.send_all(number, id, messages),
+            Ok(SessionEffect::Confirm(request)) => open.renewals.push((proc.raft.read(), request)),
             Ok(SessionEffect::Propose(commands)) => {
                 open.is_proposing = true;
                 if self.mutant == Some(Mutant::AcknowledgesEarly)
@@ -124,7 +126,9 @@ impl World {
         let Some(open) = proc.sessions.get_mut(&id).filter(|open| !open.is_proposing) else { return };
         let assignment = open.session.applied(&proc.state);
         let due = if open.session.next_deadline() <= now.monotonic { open.session.poll(now) } else { Ok(None) };
-        if let Some(message) = assignment {
+        let confirmed = open.renewals.extract_if(.., |(confirmation, _)| confirmation.get().is_some());
+        let renewed: Vec<_> = confirmed.map(|(_, request)| open.session.confirmed(request, &proc.state)).collect();
+        for message in assignment.into_iter().chain(renewed) {
             self.send_to_agent(id, message);
         }
         match due {

@@ -64,6 +64,16 @@ impl Volumes {
                         }
                     }
                 }
+                // Unlike a restore, a failover gives up no directory: its writer must have stopped.
+                VolumeChange::Promote(promotion) => {
+                    let round = before.standby(&promotion.of).and_then(|standby| standby.whole.as_ref());
+                    for directory in round.iter().flat_map(|round| &round.directories) {
+                        if let Some(data) = self.data.values_mut().find(|(_, id)| *id == directory.source) {
+                            *data = (directory.copy.agent.clone(), directory.copy.id.clone());
+                            self.copies.insert(directory.source.clone());
+                        }
+                    }
+                }
                 _ => {}
             }
         }

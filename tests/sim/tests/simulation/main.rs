@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
+mod failovers;
 mod groups;
 mod in_place;
 mod policies;

@@ -187,9 +187,12 @@ fn a_shared_address_is_detected() {
 fn every_mutant_is_detected() {
     for (name, mutant) in Mutant::ALL {
         let needs_frameworks = matches!(mutant, Mutant::AcknowledgesUnread | Mutant::KeepsSubscriptions);
-        let plans = std::iter::once(lost_address()).chain((0..SEEDS).map(Plan::from_seed));
+        let plans = [lost_address(), crate::failovers::stopped_agent()].into_iter().chain((0..SEEDS).map(Plan::from_seed));
         let mut plans = plans.filter(|plan| !needs_frameworks || !plan.frameworks.is_empty());
-        let fails = |plan: Plan| run(&plan, Options { mutant: Some(mutant), ..Options::default() }).failure;
+        let fails = |plan: Plan| {
+            let is_scripted = plan.requests.iter().any(|(_, request)| matches!(request, Request::SetFailover { .. }));
+            run(&plan, Options { mutant: Some(mutant), is_scripted, ..Options::default() }).failure
+        };
         let failure = plans.find_map(fails);
         let failure = failure.unwrap_or_else(|| panic!("no invariant detects {name}"));
         println!("{name}: {} ({})", failure.invariant, failure.details);
