@@ -29,6 +29,7 @@ pub(crate) fn observed(unit: &str, properties: &Properties) -> ObservedUnit {
         exec_main_code: value::i32(properties, "ExecMainCode").unwrap_or_default(),
         exec_main_status: value::i32(properties, "ExecMainStatus").unwrap_or_default(),
         main_started_at: value::time(properties, "ExecMainStartTimestamp"),
+        active_since: value::time(properties, "ActiveEnterTimestamp"),
         main_exited_at: value::time(properties, "ExecMainExitTimestamp"),
         was_active: value::u64(properties, "ActiveEnterTimestampMonotonic").is_some_and(|at| at > 0),
         has_job: value::has_job(properties).unwrap_or_default(),

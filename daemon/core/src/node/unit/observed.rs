@@ -63,6 +63,8 @@ pub struct ObservedUnit {
     pub exec_main_status: i32,
     /// `ExecMainStartTimestamp`: start of the main process.
     pub main_started_at: Option<Timestamp>,
+    /// `ActiveEnterTimestamp`: the end of the start. Before it, the main process may only have set up its sandbox.
+    pub active_since: Option<Timestamp>,
     /// `ExecMainExitTimestamp`: exit of the main process.
     pub main_exited_at: Option<Timestamp>,
     /// Whether it was active in this invocation, which means that its program was executed.

@@ -51,7 +51,7 @@ impl DerivedStatus {
 
     fn with(self, unit: &ObservedUnit) -> Self {
         let at = match self.state {
-            TaskState::Running => unit.main_started_at,
+            TaskState::Running => unit.active_since.max(unit.main_started_at),
             state if state.is_terminal() => unit.main_exited_at,
             _ => None,
         };

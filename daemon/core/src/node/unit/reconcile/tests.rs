@@ -483,7 +483,13 @@ fn statuses_contain_the_times_of_the_main_process() {
     let records = vec![assigned(vec![wanted("a", None)]), starting("a"), started("a", "i1")];
     let (started_at, exited_at) = (Some(Timestamp(-500)), Some(Timestamp(-100)));
     let times = |unit: ObservedUnit| ObservedUnit { main_started_at: started_at, main_exited_at: exited_at, ..unit };
-    for (unit, at) in [(running("a", "i1"), started_at), (exited("a", "i1"), exited_at), (failed("a", "i1", 7), exited_at)] {
+    let slow = ObservedUnit { active_since: Some(Timestamp(-200)), ..running("a", "i1") };
+    for (unit, at) in [
+        (running("a", "i1"), started_at),
+        (slow, Some(Timestamp(-200))),
+        (exited("a", "i1"), exited_at),
+        (failed("a", "i1", 7), exited_at),
+    ] {
         let actions = Given { records: records.clone(), units: vec![times(unit)], ..Given::default() }.actions();
         let [UnitAction::Report { status }] = &actions[..] else { panic!("{actions:?}") };
         assert_eq!(Some(status.at), at, "{:?}: the time does not depend on the agent", status.state);
