@@ -247,8 +247,8 @@ pub async fn run(
         .context("cannot save the time of last contact with a master")?;
     let volumes = drover_core::node::unit::volumes_directory(&facts.data_dir).into();
     let session = session::start(&config, credentials, learned, info, Some(volumes), services, stop_helpers.clone());
-    let service_copy =
-        service_copy.map(|copy| tokio::spawn(copy.run(session.to_leader.clone(), session.leader_address.clone())));
+    let (leader, membership) = (session.leader_address.clone(), session.membership_status.clone());
+    let service_copy = service_copy.map(|copy| tokio::spawn(copy.run(session.to_leader.clone(), leader, membership)));
     certificates::start(&config.data_dir, of_edge, session.streams.clone(), stop_helpers.clone());
     for (api, socket) in [(ForwardedApi::Masters, api_socket), (ForwardedApi::MesosAgent, mesos_socket)] {
         let Some(listener) = socket else { continue };

@@ -11,6 +11,7 @@ use crate::inspect::edge_counters::EdgeCounters;
 use crate::services_file::{ServicesFile, names_directory};
 use crate::{asked_topics, last_contact};
 use drover_api::agent::{AgentMessage, MasterMessage};
+use drover_api::membership_status::MembershipStatus;
 use drover_core::decide::services::{EdgeReport, Inventory, ServiceChange, Services, ServicesRevision, Topic};
 use drover_core::model::json::json_bytes;
 use drover_telemetry::Instrument;
@@ -49,6 +50,8 @@ pub struct Discovery {
     pub applied: Option<watch::Receiver<EdgeReport>>,
     /// `None` as for `applied`.
     pub counters: Option<EdgeCounters>,
+    /// Receives whether the masters say that this node was removed from the cluster.
+    pub is_removed: watch::Sender<bool>,
     /// Whether the node has neither, so that only the cluster network needs the services.
     pub is_only_for_network: bool,
     /// Its metrics, which this agent's `/metrics` includes.
@@ -177,7 +180,12 @@ pub(crate) struct ServiceCopy {
 
 impl ServiceCopy {
     /// Runs until the agent or the edge stops, also without a leader. `leader` is the address of the leading master.
-    pub(crate) async fn run(mut self, to_leader: mpsc::Sender<AgentMessage>, mut leader: watch::Receiver<Option<IpAddr>>) {
+    pub(crate) async fn run(
+        mut self,
+        to_leader: mpsc::Sender<AgentMessage>,
+        mut leader: watch::Receiver<Option<IpAddr>>,
+        mut membership: watch::Receiver<MembershipStatus>,
+    ) {
         let sync_interval = if self.discovery.applied.is_some() { SYNC_INTERVAL } else { SYNC_INTERVAL_OF_OTHERS };
         let (mut messages, mut updates) = (Vec::new(), Vec::new());
         loop {
@@ -212,6 +220,10 @@ impl ServiceCopy {
                     if leader != self.services.leader {
                         self.publish(Services { leader, ..Services::clone(&self.services) }, None).await;
                     }
+                }
+                Ok(()) = membership.changed() => {
+                    let is_removed = matches!(*membership.borrow_and_update(), MembershipStatus::Removed(_));
+                    self.discovery.is_removed.send_replace(is_removed);
                 }
                 applied = next_applied(&mut self.discovery.applied) => {
                     let Some(applied) = applied else { break };
@@ -311,8 +323,14 @@ mod tests {
     fn start(directory: &Path) -> Handles {
         let (offered, services) = watch::channel(ServicesRevision::default());
         let (applied, from_edge) = watch::channel(EdgeReport::default());
-        let discovery =
-            Discovery { services: offered, applied: Some(from_edge), counters: None, is_only_for_network: false, metrics: &[] };
+        let discovery = Discovery {
+            services: offered,
+            applied: Some(from_edge),
+            counters: None,
+            is_removed: watch::Sender::new(false),
+            is_only_for_network: false,
+            metrics: &[],
+        };
         let (copy, Follower { updates, topics, .. }) = open(discovery, directory);
         let (sender, to_leader) = mpsc::channel(8);
         let (leader, found) = watch::channel(None);
@@ -323,7 +341,7 @@ mod tests {
             topics: topics.unwrap(),
             to_leader,
             leader,
-            copy: tokio::spawn(copy.run(sender, found)),
+            copy: tokio::spawn(copy.run(sender, found, watch::channel(MembershipStatus::Member(String::new())).1)),
         }
     }
 

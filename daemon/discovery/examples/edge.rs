@@ -91,6 +91,7 @@ async fn main() -> Result<(), Failure> {
         offered,
         tell,
         tokio::sync::mpsc::channel(1).1,
+        watch::channel(false).1,
         shutdown.clone(),
     ));
     drop(applied.wait_for(|applied| applied.revision == 1).await?);

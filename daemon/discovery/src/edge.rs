@@ -101,22 +101,43 @@ pub type ListeningPorts = fn() -> io::Result<BTreeSet<u16>>;
 
 /// Applies `services` to HAProxy until `shutdown`. Reports in `applied` the revision whose instances HAProxy uses; new apps may
 /// still wait for a reload. HAProxy keeps running afterwards.
+///
+/// While the node `is_removed` from the cluster, HAProxy is stopped. It could only respond with errors, whereas clients that are refused try
+/// the address of another edge.
 pub async fn run(
     config: EdgeConfig,
     listening_ports: ListeningPorts,
     mut services: watch::Receiver<ServicesRevision>,
     applied: watch::Sender<EdgeReport>,
     mut queries: mpsc::Receiver<CounterQuery>,
+    mut is_removed: watch::Receiver<bool>,
     shutdown: CancellationToken,
 ) {
-    let mut edge = Edge::new(config, listening_ports);
-    tokio::select! {
-        () = edge.run(&mut services, &applied, &mut queries) => {}
-        () = shutdown.cancelled() => {}
+    while !shutdown.is_cancelled() {
+        let mut edge = Edge::new(config.clone(), listening_ports);
+        tokio::select! {
+            () = edge.run(&mut services, &applied, &mut queries) => {}
+            true = becomes(&mut is_removed, true) => {}
+            () = shutdown.cancelled() => {
+                return edge.save_instances().unwrap_or_else(|error| {
+                    warn!("cannot save the newest instances for HAProxy's next start: {error:#}");
+                });
+            }
+        }
+        drop(edge);
+        if let Err(error) = remove(&config).await {
+            warn!("this node was removed from the cluster, but its HAProxy may still run: {error:#}");
+        }
+        tokio::select! {
+            true = becomes(&mut is_removed, false) => {}
+            () = shutdown.cancelled() => {}
+        }
     }
-    if let Err(error) = edge.save_instances() {
-        warn!("cannot save the newest instances for HAProxy's next start: {error:#}");
-    }
+}
+
+/// `false`: it never will.
+async fn becomes(flag: &mut watch::Receiver<bool>, value: bool) -> bool {
+    flag.wait_for(|now| *now == value).await.is_ok()
 }
 
 /// Stops HAProxy and removes its configuration on a node that is no longer an edge. Does nothing if there is no configuration.

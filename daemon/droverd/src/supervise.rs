@@ -56,14 +56,15 @@ impl Running {
             let needs_services = !is_only_for_network || agent.network.is_enabled;
             let managed_certificates = Some(drover_agent::certificates_directory(&agent.data_dir));
             let edge = config.edge.map(|edge| EdgeConfig { managed_certificates, ..edge });
-            let (applied, counters) = start_edge(edge, current.clone(), shutdown, &mut roles).unzip();
+            let is_removed = watch::Sender::new(false);
+            let (applied, counters) = start_edge(edge, current.clone(), is_removed.subscribe(), shutdown, &mut roles).unzip();
             let kept = drover_agent::Sockets::take(|name| sockets.remove(name));
             match config.dns {
                 Some(dns) => start_dns(dns, sockets, current, &agent.data_dir),
                 None => _ = sockets.keep_only_at(None),
             }
             let metrics = if applied.is_some() { drover_discovery::METRICS } else { &[] };
-            let discovery = drover_agent::Discovery { services, applied, counters, is_only_for_network, metrics };
+            let discovery = drover_agent::Discovery { services, applied, counters, is_removed, is_only_for_network, metrics };
             let discovery = needs_services.then_some(discovery);
             let run = drover_agent::run(agent, permissions, discovery, kept, sender, shutdown.clone());
             roles.spawn(async move {
@@ -124,13 +125,14 @@ pub(crate) async fn remove_former_edge() {
 fn start_edge(
     config: Option<EdgeConfig>,
     services: watch::Receiver<ServicesRevision>,
+    is_removed: watch::Receiver<bool>,
     shutdown: &CancellationToken,
     roles: &mut JoinSet<anyhow::Result<()>>,
 ) -> Option<(watch::Receiver<EdgeReport>, drover_agent::EdgeCounters)> {
     let config = config?;
     let (sender, applied) = watch::channel(EdgeReport::default());
     let (counters, queries) = tokio::sync::mpsc::channel(16);
-    let run = edge::run(config, drover_agent::listening_tcp_ports, services, sender, queries, shutdown.clone());
+    let run = edge::run(config, drover_agent::listening_tcp_ports, services, sender, queries, is_removed, shutdown.clone());
     roles.spawn(async {
         run.await;
         Ok(())

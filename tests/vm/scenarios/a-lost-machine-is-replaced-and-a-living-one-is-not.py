@@ -62,3 +62,12 @@ with subtest("a machine that has just failed is removed, and no problem is left"
     wait_whole()
     assert request(n1, "GET", "/drover/v1/machines/n3")[0] == 404
     assert not [warning for warning in status()["warnings"] if "n2" in warning["message"] or "n3" in warning["message"]]
+
+with subtest("an edge that is removed closes its ports, so that visitors try another one"):
+    visit = f"curl --silent --max-time 5 --output /dev/null --header 'Host: web.example.org' http://{successor.address}/"
+    n1.succeed(visit)
+    n1.succeed(f"drover nodes remove {successor.name} --force --yes")
+    eventually("it refuses connections", lambda: n1.execute(visit)[0] == 7)
+    successor.succeed("systemctl restart droverd-agent")
+    eventually("its agent learns it again", lambda: "removed" in successor.succeed("systemctl show --property=StatusText droverd-agent"))
+    assert n1.execute(visit)[0] == 7

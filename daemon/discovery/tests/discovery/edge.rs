@@ -214,7 +214,7 @@ impl Edge {
         let (sender, receiver) = watch::channel(current);
         let (tell, applied) = watch::channel(EdgeReport::default());
         let shutdown = CancellationToken::new();
-        tokio::spawn(edge::run(config, listened, receiver, tell, asked, shutdown.clone()));
+        tokio::spawn(edge::run(config, listened, receiver, tell, asked, watch::channel(false).1, shutdown.clone()));
         (sender, applied, shutdown.drop_guard())
     }
 
