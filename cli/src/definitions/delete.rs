@@ -3,7 +3,7 @@
 
 use crate::context::CommandContext;
 use crate::definitions::apply_request::{OwnerArgs, request_of};
-use crate::definitions::documents::{self, Documents};
+use crate::definitions::documents::{self, Documents, Varying};
 use crate::definitions::sources::SourceArgs;
 use crate::exit::{Exit, Failure};
 use crate::follow::{detachable, poll};
@@ -90,6 +90,11 @@ async fn read(context: &CommandContext, args: &DeleteArgs) -> Result<(DeleteRequ
     if !errors.is_empty() {
         return Err(documents::invalid_files(errors));
     }
+    if let Some(implied) = documents.varying.as_ref().and_then(Varying::implied_copy) {
+        return Err(Failure::new(Exit::Usage, "no variable that you have given is part of a name; nothing was deleted")
+            .because(format!("the files would mean the copy with {implied}"))
+            .remedy("name the copy with --var, even if it is that one"));
+    }
     let is_own = |name: &str| documents.varying.as_ref().is_none_or(|varying| varying.is_own(name));
     Ok((DeleteRequest::of(&files, is_own, now), shared(&documents, is_own)))
 }
@@ -168,6 +173,8 @@ async fn delete_data(context: &CommandContext, request: &DeleteRequest, left: &D
         _ => Ok(()),
     };
     for part in left.data.iter().filter(|part| part.kind == "volume") {
+        // Most volumes have no move. If one cannot be cancelled, the deletion says so.
+        context.client.call(routes::CancelMove::at(&part.id)).await.ok();
         note(part, volumes::delete_and_wait(context, &part.id).await)?;
     }
     // A backup may have finished meanwhile.

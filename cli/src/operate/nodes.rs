@@ -153,11 +153,11 @@ pub(crate) async fn run(context: &CommandContext, command: NodesCommand) -> Resu
         NodesCommand::Upgrade(args) => upgrade::run(context, args).await,
         NodesCommand::Remove { node: name, compromised: true, force, save_key, yes, .. } => {
             context.client.avoid(&name)?;
-            warn_of_machine(context, &name).await?;
+            warn_of_machine(context, &name, false).await?;
             super::rotation::remove_compromised(context, &name, force, save_key.as_deref(), yes).await
         }
         NodesCommand::Remove { node, gone: true, yes, .. } => {
-            let name = warn_of_machine(context, &node).await?;
+            let name = warn_of_machine(context, &node, true).await?;
             super::machines::remove_gone(context, &name, yes).await
         }
         NodesCommand::Remove { node, force, yes, .. } => remove(context, &node, force, yes).await,
@@ -202,31 +202,31 @@ async fn remove(context: &CommandContext, text: &str, force: bool, yes: bool) ->
     let all = context.client.read(routes::ListNodes::at()).await?;
     let node = exact_node(&all.nodes, text, |node| node.state != NodeState::Up)?;
     let tasks = text::count(u64::from(node.tasks), "task");
-    warn_of_data(context, node).await?;
+    warn_of_data(context, node, false).await?;
     context.confirm(&format!("This removes node {} ({}, {tasks}) permanently", node.name, label(node)), yes)?;
     context.client.send(routes::RemoveNode::at(&node.id), &NodeRemoval { force }).await?;
     context.screen.notice(&format!("{} is removed", node.name));
     Ok(Exit::Ok)
 }
 
-/// Warns of the data of all nodes with this name or id. Returns the name.
-async fn warn_of_machine(context: &CommandContext, text: &str) -> Result<String, Failure> {
+/// Warns of the data of all nodes with this name or id. Returns the name. `is_gone`: whatever the masters know so far.
+async fn warn_of_machine(context: &CommandContext, text: &str, is_gone: bool) -> Result<String, Failure> {
     let all = context.client.read(routes::ListNodes::at()).await?;
     let name = all.nodes.iter().find(|node| node.id == text).map_or(text, |node| node.name.as_str());
     for node in all.nodes.iter().filter(|node| node.name.eq_ignore_ascii_case(name)) {
-        warn_of_data(context, node).await?;
+        warn_of_data(context, node, is_gone).await?;
     }
     Ok(name.to_owned())
 }
 
-async fn warn_of_data(context: &CommandContext, node: &Node) -> Result<(), Failure> {
+async fn warn_of_data(context: &CommandContext, node: &Node, is_gone: bool) -> Result<(), Failure> {
     let DrainPreview { data_of, .. } = context.client.read(routes::PreviewDrain::at(&node.id)).await?;
     if !data_of.is_empty() {
         let warning =
             format!("{} has the data of {}; new instances start on other nodes, without it", node.name, data_of.join(", "));
         crate::warning::warn(&context.screen, &[warning]);
     }
-    let (warnings, notices) = removal::effects(node, volumes::of(context, "node", &node.id).await?);
+    let (warnings, notices) = removal::effects(node, is_gone, volumes::of(context, "node", &node.id).await?);
     crate::warning::warn(&context.screen, &warnings);
     notices.iter().for_each(|notice| context.screen.notice(notice));
     Ok(())

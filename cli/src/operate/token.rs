@@ -164,10 +164,10 @@ async fn create(
         let masters = context.client.read(routes::ListMasters::at()).await.map(|list| list.masters).unwrap_or_default();
         let leader = masters.iter().min_by_key(|master| master.role != MasterRole::Leader);
         let is_master = role == NodeRole::Master;
-        let roles = match (&former, leader) {
-            (Some(former), _) => Roles::from(former),
-            (None, Some(leader)) if is_master => roles_of(context, &leader.name).await,
-            (None, _) => Roles::default(),
+        let roles = match &former {
+            Some(former) => Roles::from(former),
+            None if is_master => usual_roles(context, masters.iter().map(|master| &master.name).collect()).await,
+            None => Roles::default(),
         };
         // A script that saves the token must not get it into its log.
         let shown = context.screen.has_one_output().then_some(token.token.as_str());
@@ -189,15 +189,17 @@ async fn create(
     Ok(Exit::Ok)
 }
 
-/// The roles of a master, which a new one gets too. The token exists already, so an error only shortens the command.
-async fn roles_of(context: &CommandContext, name: &str) -> Roles {
-    let nodes = context.client.read(routes::ListNodes::at().with("search", name)).await;
-    let edges = context.client.read(routes::ListEdges::at()).await;
-    Roles {
-        is_master: true,
-        is_agent: nodes.is_ok_and(|list| list.nodes.iter().any(|node| node.name == name)),
-        is_edge: edges.is_ok_and(|list| list.edges.iter().any(|edge| edge.host == name)),
+/// The roles of at least half of the masters, which a new one gets too. The token exists already, so an error only shortens the command.
+async fn usual_roles(context: &CommandContext, masters: Vec<&String>) -> Roles {
+    let edges = context.client.read(routes::ListEdges::at()).await.map(|list| list.edges).unwrap_or_default();
+    let (mut with_agent, mut with_edge) = (0, 0);
+    for &name in &masters {
+        let nodes = context.client.read(routes::ListNodes::at().with("search", name)).await;
+        with_agent += usize::from(nodes.is_ok_and(|list| list.nodes.iter().any(|node| node.name == *name)));
+        with_edge += usize::from(edges.iter().any(|edge| edge.host == *name));
     }
+    let is_usual = |count: usize| count > 0 && 2 * count >= masters.len();
+    Roles { is_master: true, is_agent: is_usual(with_agent), is_edge: is_usual(with_edge) }
 }
 
 #[cfg(test)]

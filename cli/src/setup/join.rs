@@ -240,7 +240,7 @@ fn join_failure(error: &JoinError, master: &str, role: Role) -> Failure {
         }
         JoinError::Rejected { why, remedy: None, .. } => Failure::new(Exit::NotPermitted, not_admitted)
             .because(why)
-            .remedy(format!("drover token create --role {role}   # on a master")),
+            .remedy(format!("drover token create --role {role}   # on a master; or with --replaces NODE, if this machine replaces one")),
         other => Failure::new(Exit::Failed, "this machine could not join").caused_by(other),
     }
 }

@@ -123,9 +123,14 @@ impl Service {
                     return Ok(Some(()));
                 }
                 MembershipStatus::Removed(_) => {
+                    // A machine is usually removed with both of its roles.
+                    let other = Self::new(if self.role == Role::Master { Role::Agent } else { Role::Master });
+                    let status = other.read_state().await.map(|state| state.membership_status());
+                    let removed = [Some(self.role), matches!(status, Ok(MembershipStatus::Removed(_))).then_some(other.role)];
+                    let reset = removed.into_iter().flatten().map(reset_command).collect::<Vec<_>>().join("; ");
                     return Err(Failure::new(Exit::Failed, format!("this {} was removed from the cluster", self.role))
                         .because("its identity is no longer accepted: the machine needs a new one")
-                        .remedy(format!("{}   # then run the command again, with a new token", reset_command(self.role))));
+                        .remedy(format!("{reset}   # then run the command again, with a new token")));
                 }
                 MembershipStatus::Waiting(why) => why,
             };

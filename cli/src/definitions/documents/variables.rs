@@ -84,6 +84,7 @@ impl Variables {
                 .extend((!table.is_object() && !table.is_null()).then(|| "vars: must be a table of NAME = DEFAULT".to_owned()));
             for (name, declaration) in table.as_object().into_iter().flatten() {
                 let value = self.value_of(name, declaration).map_err(|why| errors.push(format!("vars/{name}: {why}")));
+                self.varying.get_or_insert_default().given.extend(self.given.contains_key(name).then(|| name.clone()));
                 if value.as_ref().ok() != text_of(declaration).ok().as_ref() {
                     self.varying.get_or_insert_default().overridden.insert(name.clone());
                 }

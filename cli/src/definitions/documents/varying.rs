@@ -15,11 +15,20 @@ pub(crate) struct Varying {
     pub(crate) naming: BTreeMap<String, String>,
     /// The variables whose value is not their default.
     pub(crate) overridden: BTreeSet<String>,
+    /// The variables that the user has given a value, which may be their default.
+    pub(crate) given: BTreeSet<String>,
     /// The variables in each of `names`.
     pub(crate) variables: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Varying {
+    /// The defaults that choose the copy, as `env=shop`, if the user has only changed other variables. The user has probably forgotten one.
+    pub(crate) fn implied_copy(&self) -> Option<String> {
+        let is_implied = !self.overridden.is_empty() && self.naming.keys().all(|variable| !self.given.contains(variable));
+        let values: Vec<String> = self.naming.iter().map(|(variable, value)| format!("{variable}={value}")).collect();
+        (is_implied && !values.is_empty()).then(|| values.join(" and "))
+    }
+
     /// Whether a definition belongs to this copy alone. If its name lacks a variable of other names, the copies that differ in that
     /// variable share it.
     pub(crate) fn is_own(&self, name: &str) -> bool {
@@ -51,6 +60,22 @@ mod tests {
             let naming = variables.values().flatten().map(|variable| (variable.clone(), String::new())).collect();
             let varying = Varying { variables, naming, ..Varying::default() };
             assert_eq!(["a", "b", "c"].into_iter().filter(|name| varying.is_own(name)).collect::<Vec<_>>().join(" "), own);
+        }
+    }
+
+    #[test]
+    fn a_copy_is_only_implied_if_other_variables_have_changed() {
+        let set = |names: &str| -> BTreeSet<String> { names.split_whitespace().map(str::to_owned).collect() };
+        for (given, overridden, implied) in [
+            ("", "", None),
+            ("host", "host", Some("env=shop")),
+            ("host", "", None),
+            ("env host", "host", None),
+            ("env", "env", None),
+        ] {
+            let naming = [("env".to_owned(), "shop".to_owned())].into();
+            let varying = Varying { naming, given: set(given), overridden: set(overridden), ..Varying::default() };
+            assert_eq!(varying.implied_copy().as_deref(), implied, "{given}");
         }
     }
 }

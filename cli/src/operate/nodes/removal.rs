@@ -4,8 +4,8 @@ use crate::workloads::volumes::view::listed;
 use drover_api::drover::{Node, NodeState, Volume, VolumeState};
 
 /// The warnings, and the notices about what no task needs any more.
-pub(super) fn effects(node: &Node, mut there: Vec<Volume>) -> (Vec<String>, Vec<String>) {
-    let is_up = node.state == NodeState::Up && !node.is_awaited;
+pub(super) fn effects(node: &Node, is_gone: bool, mut there: Vec<Volume>) -> (Vec<String>, Vec<String>) {
+    let is_up = node.state == NodeState::Up && !node.is_awaited && !is_gone;
     let mut take = |is_meant: &dyn Fn(&Volume) -> bool| {
         let taken: Vec<Volume> = there.extract_if(.., |volume| is_meant(volume)).collect();
         (!taken.is_empty()).then(|| listed(&taken))

@@ -284,9 +284,11 @@ pub(super) fn check(state: &ClusterState, change: &VolumeChange) -> Result<(), P
 /// For a deletion or a move that is rejected because `host` is not up.
 fn remedy_of_lost(state: &ClusterState, change: &VolumeChange, host: &str) -> Option<String> {
     let way_out = |id: &VolumeId| state.wait_of_lost(state.volumes.get(id)?).way_out();
-    let give_up = format!("the same command with --force gives up what is on the disk of {host}");
     match change {
         VolumeChange::DeleteVolume { volume, .. } => {
+            let name =
+                state.copies.get(volume).map(Volume::name_as_copy).or_else(|| Some(state.volumes.get(volume)?.to_string()))?;
+            let give_up = format!("drover volumes delete {name} --force   # gives up what is on the disk of {host}");
             let is_needed = state.volumes.get(volume).is_some_and(|volume| state.is_volume_named(volume));
             Some(match way_out(volume).filter(|_| is_needed) {
                 Some(way_out) => format!("{way_out}. Only if the instance may start empty: {give_up}"),
