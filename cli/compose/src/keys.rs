@@ -119,7 +119,7 @@ const VOLUME: Table = &[
 ];
 
 const NETWORK: Table = &[
-    ("internal", Reported("tasks reach the internet")),
+    ("internal", Translated),
     ("external", Reported("other projects do not reach these services, unless x-drover.reachableFrom names them")),
     ("name driver driver_opts attachable enable_ipv4 enable_ipv6 ipam labels", ONE_NETWORK),
 ];

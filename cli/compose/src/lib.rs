@@ -41,7 +41,7 @@ pub use input::{Input, Source};
 pub use mounts::{Origin, Secret};
 pub use names::{PATH_PREFIX, are_nested, is_system_path, volume_for_path};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 pub use volumes::{Stored, keep_volumes};
 
@@ -65,6 +65,8 @@ pub struct Translation {
     pub grant: Option<String>,
     /// By the ids of apps, how many of their first routes lead to the only port of the image. Until that is known they have port 80.
     pub portless_routes: BTreeMap<String, usize>,
+    /// The services that have an empty `egress` only because all their networks are `internal`. It is left out where drover cannot enforce it.
+    pub internal: BTreeSet<String>,
     /// What differs from Compose.
     pub reports: Vec<Finding>,
     /// With any of these the project must not be applied.
@@ -116,6 +118,7 @@ pub fn translate(input: &Input) -> Translation {
         aliases::check_addresses(&project);
         let mut mounts = mounts::Mounts::new(project.clone(), &group, input, &model.variables);
         translation.apps = services::translate(&project, &mut mounts, &mut translation.portless_routes);
+        translation.internal = network::limit_internal(&project, &mut translation.apps);
         translation.grant = mounts.grant(translation.apps.values());
         translation.paths = mounts.directories.into_iter().filter(|(_, path)| path.is_absolute()).collect();
         (translation.secrets, translation.volumes, translation.missing) = (mounts.secrets, mounts.volumes, mounts.missing);

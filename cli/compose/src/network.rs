@@ -1,9 +1,10 @@
 //! The network of a service, and its published ports.
 
 use crate::app::{App, segment};
-use crate::field::{Field, number};
+use crate::field::{Field, number, text_of};
 use crate::forms::PORTS_MAX;
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 pub(crate) fn translate(service: &Field<'_>, app: &mut App) {
@@ -48,6 +49,30 @@ pub(crate) fn translate(service: &Field<'_>, app: &mut App) {
             None => host.refuse("must be NAME=ADDRESS"),
         }
     }
+}
+
+/// Gives an empty `egress` to the apps whose services have only internal networks, unless they have one. Returns the names of these services.
+pub(crate) fn limit_internal(project: &Field<'_>, apps: &mut BTreeMap<String, Value>) -> BTreeSet<String> {
+    // Release 0.2.0 has accepted any value.
+    let is_true =
+        |value: &Value| text_of(value).is_some_and(|text| ["true", "yes", "y", "on"].contains(&&*text.to_ascii_lowercase()));
+    let is_internal = |name: &str| {
+        let network = &project.value["networks"][name];
+        is_true(&network["internal"]) && !network["external"].is_object() && !is_true(&network["external"])
+    };
+    let mut limited = BTreeSet::new();
+    for (name, app) in apps.iter_mut().filter(|(_, app)| app["network"] == "cluster" && app["egress"].is_null()) {
+        let service = &project.value["services"][name];
+        let has_only_internal = match service["networks"].as_object().filter(|own| !own.is_empty()) {
+            Some(own) => own.keys().all(|name| is_internal(name)),
+            None => service["network_mode"].is_null() && is_internal("default"),
+        };
+        if has_only_internal {
+            app["egress"] = json!([]);
+            limited.insert(name.clone());
+        }
+    }
+    limited
 }
 
 /// The ports on which the service says that it listens with TCP.

@@ -16,7 +16,7 @@ pub(crate) const TOO_LARGE_REMEDY: &str =
 /// The cluster version that has the fields which every service of Compose gets.
 const COMPOSE_VERSION: u32 = 13;
 
-/// The first cluster version with `restart = "never"`, a number of restarts, and `nocopy`.
+/// The first cluster version with `restart = "never"`, a number of restarts, `nocopy` and `egress`.
 const ALL_FIELDS_VERSION: u32 = 14;
 
 /// The owner of the apps and jobs in the files.
@@ -108,11 +108,16 @@ pub(crate) async fn send<C: Call<Request = ApplyRequest, Response: DeserializeOw
         };
         let mut earlier = request.clone();
         let ids: BTreeSet<_> = project.translation.apps.values().filter_map(|app| app["id"].as_str()).collect();
+        let internal = project.translation.internal.iter().filter_map(|name| project.translation.apps.get(name));
+        let internal: Vec<&Value> = internal.map(|app| &app["id"]).collect();
         let mut notices = BTreeSet::new();
         for app in earlier.apps.iter_mut().filter(|app| app["id"].as_str().is_some_and(|id| ids.contains(id))) {
             let volumes = app.get_mut("volumes").and_then(Value::as_array_mut).into_iter().flatten();
             if volumes.filter_map(|volume| volume.as_object_mut()?.remove("nocopy")).count() > 0 {
                 notices.insert("below cluster version 14, an empty volume gets the files that the image has at its path");
+            }
+            if internal.contains(&&app["id"]) && app.as_object_mut().and_then(|members| members.remove("egress")).is_some() {
+                notices.insert("below cluster version 14, services on internal networks reach the outside");
             }
             let before = app.clone();
             convert(app);

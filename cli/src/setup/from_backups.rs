@@ -50,6 +50,9 @@ pub(crate) struct RestoreArgs {
     /// Make a copy that runs no schedules, sends no notices, orders no certificates and writes no backups
     #[arg(long, requires = "restore")]
     rehearsal: bool,
+    /// Let no task of that copy reach anything outside the cluster network; tasks that cannot be limited do not start
+    #[arg(long, requires = "rehearsal")]
+    sealed: bool,
 }
 
 /// Reads the newest backup of the masters. Its history is written into `data_dir`.
@@ -136,6 +139,7 @@ pub(crate) async fn fetch(context: &CommandContext, args: &RestoreArgs, data_dir
     }
     backup.destination = serde_json::to_vec(&repository.access).ok();
     (backup.keys, backup.history, backup.is_rehearsal) = (keys, Some(path), args.rehearsal);
+    backup.is_sealed = args.sealed;
     Ok(backup)
 }
 

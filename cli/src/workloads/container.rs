@@ -35,6 +35,10 @@ pub(crate) fn lines(definition: &Value) -> [(&'static str, String); 4] {
     let mut network = vec![network(definition).to_owned(), mappings.join(", ")];
     let scopes: Vec<&str> = definition["reachableFrom"].as_array().into_iter().flatten().map(text).collect();
     network.extend((!scopes.is_empty()).then(|| format!("also reachable from {}", scopes.join(", "))));
+    network.extend(definition["egress"].as_array().map(|entries| match entries.iter().map(text).collect::<Vec<_>>() {
+        entries if entries.is_empty() => "no egress".to_owned(),
+        entries => format!("egress to {}", entries.join(", ")),
+    }));
     network.extend((definition["stableAddress"] == true).then(|| "one address for all instances".to_owned()));
     network.retain(|part| !part.is_empty());
     let of_node = member("volumes").as_array().into_iter().flatten().filter(|volume| volume["hostPath"].is_string());
@@ -116,6 +120,9 @@ mod tests {
             "routes": [{ "host": "a.org", "path": "/", "https": true, "port": 80, "basicAuth": { "users": ["a:b"] } }, { "host": "b.org", "path": "/b", "portIndex": 0 }],
         });
         assert_eq!(lines(&app)[1].1, "cluster; 80/tcp, 53 to the same/udp; also reachable from /a, /b");
+        for (egress, line) in [(json!([]), "cluster; no egress"), (json!(["internet"]), "cluster; egress to internet")] {
+            assert_eq!(lines(&json!({ "network": "cluster", "egress": egress }))[1].1, line);
+        }
         assert_eq!(routes(&app, &Uncertified::default()), "https://a.org/ to port 80 (basicAuth), http://b.org/b to $PORT0");
         let mut uncertified = Uncertified { hosts: ["a.org", "b.org"].map(str::to_owned).into(), is_certain: false };
         assert_eq!(

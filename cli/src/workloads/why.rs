@@ -18,7 +18,8 @@ Examples:
   drover why job:etl        the job, if an app or a task has the same name
   drover why render         why a framework gets no offers
 
-It also tests the cluster network between the nodes of the tasks and those of their partners.
+It also tests the cluster network between the nodes of the tasks and those of their partners, and names what
+their egress has refused.
 
 Exit codes: 0 all instances are up, or the framework has offers; 3 not; 4 not found.")]
 pub(crate) struct WhyArgs {

@@ -64,3 +64,17 @@ fn a_project_of_compose_is_applied_below_cluster_version_13() {
     let sent = server.asked_of("POST /drover/v1/plan").into_iter().map(|asked| asked.body["apps"][0]["portVariables"].clone());
     assert_eq!(sent.collect::<Vec<_>>(), [json!(false), Value::Null]);
 }
+
+#[test]
+fn only_the_egress_of_internal_networks_is_left_out_where_it_cannot_be_enforced() {
+    let server = cluster("0.3.0", 14);
+    let services = "{a: {image: a}, b: {image: a, privileged: true}, c: {image: a, x-drover: {egress: []}}}";
+    let (_dir, path) =
+        file("compose.yaml", &format!("name: shop\nservices: {services}\nnetworks: {{default: {{internal: true}}}}"));
+    server.on("POST /drover/v1/plan", [rejected("/apps/0/egress"), ok(json!({"apiVersion": "drover/v1", "changes": []}))]);
+    run(&server, &["plan", "-f", &path])
+        .expect(0, &["services.b.networks: are internal", "on internal networks reach the outside"]);
+    let sent = server.asked_of("POST /drover/v1/plan").into_iter();
+    let limited = sent.map(|asked| [0, 1, 2].map(|index: usize| asked.body["apps"][index]["egress"].is_array()));
+    assert_eq!(limited.collect::<Vec<_>>(), [[true, false, true], [false, false, true]]);
+}

@@ -84,7 +84,7 @@ pub use listeners::Sockets;
 pub use machine::ports::listening_tcp_ports;
 pub use machine::upgrade::UpgradeConfig;
 pub use metrics::AGENT as METRICS;
-pub use network::NetworkConfig;
+pub use network::{NetworkConfig, report_denied_name};
 pub use prepare::downloads::DownloadsConfig;
 pub use prepare::executable::Execution;
 pub use prepare::images::{DIGEST_FILE, IMAGES_FILE, ImagesConfig, NodeImages, PROGRESS_FILE};

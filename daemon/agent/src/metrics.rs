@@ -28,6 +28,7 @@ drover_telemetry::instruments! {
     UNACKNOWLEDGED: Gauge = Gauge::new("drover_agent_unacknowledged_statuses", &[], "Tasks whose newest status is not acknowledged.");
     FETCHES: Counter<1> = Counter::new("drover_agent_fetches_total", &["outcome"], "Fetches of missing Nix store paths for tasks: done, failed, not-made (repeated later).");
     FETCHING: Gauge = Gauge::new("drover_agent_fetches_in_flight", &[], "Fetches of Nix store paths in progress.");
+    EGRESS_REFUSALS: Counter<1> = Counter::new("drover_agent_egress_refusals_total", &["kind"], "Attempts of tasks that their egress has refused: connection, name.");
 
     // The driver.
     RECONCILE: Histogram = Histogram::new("drover_agent_reconcile_seconds", &[], FAST_BUCKETS, "Time to compare the assigned tasks with the ledger and the systemd units, including the write to the ledger.");

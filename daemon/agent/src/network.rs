@@ -16,16 +16,19 @@ mod keeper;
 mod lost_peers;
 mod plan;
 mod probe;
+mod refusals;
 mod resolv_conf;
 mod resolver;
 mod router;
 
 pub use config::NetworkConfig;
+pub use refusals::report_denied_name;
 pub(crate) use resolv_conf::bypass_nscd;
 
+use crate::services_file::names_directory;
 use drover_api::agent::{NodeReply, PROBED_ROUTERS_MAX};
 use drover_core::decide::services::ServicesRevision;
-use drover_core::model::cluster::network::NodeNetwork;
+use drover_core::model::cluster::network::{NodeNetwork, Scope};
 use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::tasks::resources::Ports;
 use drover_core::model::tasks::sandbox::Manager;
@@ -33,8 +36,10 @@ use drover_core::node::FetchOutcome;
 use drover_core::node::unit::{Ledger, NodeFacts};
 use drover_systemd::Systemd;
 use keeper::{Keeper, Reached, Wanted};
+use refusals::Refusals;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -49,6 +54,7 @@ pub(crate) struct Network {
     wanted: watch::Sender<Wanted>,
     /// `None`: the node cannot be on the network.
     reached: Option<watch::Receiver<Reached>>,
+    refusals: Refusals,
 }
 
 impl Network {
@@ -69,7 +75,9 @@ impl Network {
             Ok((keeper, services)) => {
                 let reached = Some(keeper.reached.subscribe());
                 tokio::spawn(keeper.run(from_driver, services));
-                Self { wanted, reached }
+                let names = names_directory(&Path::new(&facts.data_dir).join("agent"));
+                let refusals = Refusals::start(&names, keeper::runtime_directory(facts).join("refusals.json"));
+                Self { wanted, reached, refusals }
             }
             Err(reason) => {
                 info!("this node takes no part in the cluster network: {reason}");
@@ -90,7 +98,7 @@ impl Network {
                         warn!("{error}; the next agent tries again");
                     }
                 });
-                Self { wanted, reached: None }
+                Self { wanted, reached: None, refusals: Refusals::default() }
             }
         }
     }
@@ -106,8 +114,9 @@ impl Network {
         self.wanted.send_if_modified(|wanted| {
             let is_changed = !wanted.tasks.as_ref().is_some_and(|known| known.keys().eq(tasks().map(|(id, _)| id)));
             if is_changed {
-                wanted.tasks =
-                    Some(Arc::new(tasks().map(|(id, task)| (id.clone(), task.spec.clone())).collect::<BTreeMap<_, _>>()));
+                let tasks = tasks().map(|(id, task)| (id.clone(), task.spec.clone())).collect::<BTreeMap<_, _>>();
+                self.refusals.follow(&tasks);
+                wanted.tasks = Some(Arc::new(tasks));
             }
             is_changed
         });
@@ -139,6 +148,14 @@ impl Network {
         match tokio::time::timeout(JOIN_TIMEOUT, reached.wait_for(|reached| reached.outcomes.contains_key(task))).await {
             Ok(Ok(reached)) => reached.outcomes[task].clone(),
             _ => FetchOutcome::NotRun,
+        }
+    }
+
+    /// What their `egress` has refused to the tasks within a scope.
+    pub(crate) async fn refusals(self, within: Scope) -> NodeReply {
+        match self.refusals.within(&within).await {
+            Ok(tasks) => NodeReply::Refusals { tasks },
+            Err(reason) => NodeReply::Failed { reason },
         }
     }
 

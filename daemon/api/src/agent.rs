@@ -34,6 +34,7 @@
 mod backups;
 mod contents;
 mod files;
+mod refusals;
 mod registries;
 mod services;
 mod transfers;
@@ -43,6 +44,7 @@ mod volume_files;
 pub use backups::{BackupOrder, BackupSource, BackupTarget, NodeBackup, PartsToRead};
 pub use contents::{CONTENTS_PATH, content_head, contents_of, split_contents};
 pub use files::{FileEntry, FileError, FileList, FilePage, FileQuery, PAGE_BYTES_MAX, names_in};
+pub use refusals::{Refusal, TaskRefusals};
 pub use registries::{REGISTRIES_PATH, Registries, RegistryAccess};
 pub use services::{EncodedChanges, EncodedServices};
 pub use transfers::{CopiedVolume, NodeTransfer, TRANSFERS_PATH, TransferOrder, TransferProgress, TransferReport};

@@ -141,7 +141,7 @@ pub use volume::{
     Volumes,
 };
 pub use warning::{Severity, Subject, SubjectKind, Warning};
-pub use why::{NodeReason, NodeReasons, NotServed, Waiting, Why};
+pub use why::{NodeReason, NodeReasons, NotServed, RefusedTarget, Waiting, Why};
 
 // Clients keep a copy of the services, as edges do.
 pub use drover_core::decide::services::{InstanceState, ServiceChange, ServiceInstance, Services, Target};

@@ -6,6 +6,7 @@
 pub(crate) mod backup;
 mod constraints;
 pub(crate) mod downloads;
+pub(crate) mod egress;
 pub(crate) mod files;
 pub(crate) mod network;
 pub(crate) mod one_off;

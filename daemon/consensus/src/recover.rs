@@ -51,6 +51,9 @@ pub(crate) struct Request {
     /// Whether the cluster then is a rehearsal.
     #[serde(default)]
     pub(crate) rehearsal: bool,
+    /// Whether it then is sealed.
+    #[serde(default)]
+    pub(crate) sealed: bool,
 }
 
 pub(crate) fn read_request(dir: &Path) -> Result<Option<Request>, StoreError> {
@@ -117,7 +120,7 @@ pub(crate) fn become_only_member(
     dir: &Path,
     identity: LogIdentity,
     local: &Master,
-    is_rehearsal: bool,
+    request: Request,
 ) -> Result<(), StoreError> {
     let (snapshots, newest) = SnapshotDir::open(dir, identity.cluster)?;
     let Content { meta, mut state } =
@@ -150,17 +153,22 @@ pub(crate) fn become_only_member(
     }
     let at = clock::now();
     let lost: Vec<String> = nodes.keys().filter(|id| **id != local.id).map(ToString::to_string).collect();
-    if state.version < VERSION_MIN {
+    let version_min = if request.sealed { ClusterVersion(Feature::Egress.version()) } else { VERSION_MIN };
+    if state.version < version_min {
         tracing::warn!(
             from = state.version.0,
-            to = VERSION_MIN.0,
+            to = version_min.0,
             "raising the cluster version, because a recovery needs that"
         );
-        let _raised = state.apply(&Command::RaiseVersion { to: VERSION_MIN, at });
+        let _raised = state.apply(&Command::RaiseVersion { to: version_min, at });
     }
     let _recovered = state.apply(&Command::RecoverCluster { lost: lost.clone(), at });
-    if is_rehearsal {
+    if request.rehearsal {
         let _started = state.apply(&Command::ChangeBackups { change: Box::new(BackupChange::Rehearse), at });
+    }
+    if request.sealed {
+        let sealed = state.apply(&Command::ChangeBackups { change: Box::new(BackupChange::Seal), at }).result;
+        sealed.map_err(|why| StoreError::corrupt(dir, 0, format!("the cluster cannot be sealed: {why}")))?;
     }
     // This master may itself have been removed earlier.
     state.removed.remove(&local.id.to_string());

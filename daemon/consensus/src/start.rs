@@ -165,7 +165,7 @@ fn prepare_dir(
     recover::check_location(dir, log_identity, request.is_some())?;
     if let Some(request) = request {
         if request.alone {
-            recover::become_only_member(dir, log_identity, local, request.rehearsal)?;
+            recover::become_only_member(dir, log_identity, local, request)?;
         }
         recover::remove_request(dir)?;
     }

@@ -2,7 +2,7 @@
 //!
 //! The agent's server ([`run`]) is authoritative for its own zones and refuses all other names, so it cannot be used as an open
 //! resolver. The resolver of tasks ([`resolve`]) forwards those to the node's name servers, and only responds to the node's own subnet
-//! of the cluster network. There is one task for each socket; all of them stop with the function that has started them.
+//! of the cluster network. At any other port than that of these servers, it denies such names instead. There is one task for each socket; all of them stop with the function that has started them.
 
 use drover_core::decide::services::{Services, ServicesRevision};
 use drover_systemd::kept_sockets;
@@ -13,7 +13,7 @@ use listenfd::ListenFd;
 use message::{Recursion, Transport};
 use questions::{Knowledge, Questions};
 use std::collections::VecDeque;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -102,6 +102,9 @@ impl DnsConfig {
 /// Returns the present services; `None` while there are none.
 pub type ReadServices = Box<dyn FnMut() -> Option<Arc<Services>> + Send>;
 
+/// Gets the address of a task, and a name outside the cluster that it was denied. Must not wait.
+pub type ReportDenial = Arc<dyn Fn(Ipv4Addr, &str) + Send + Sync>;
+
 /// The name servers of the node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NameServers {
@@ -170,8 +173,10 @@ impl InheritedSockets {
     }
 
     /// As if systemd had opened these.
-    pub fn of(packets: std::net::UdpSocket, streams: std::net::TcpListener) -> Self {
-        Self { packets: vec![(String::new(), packets)], streams: vec![(String::new(), streams)] }
+    pub fn of(pairs: impl IntoIterator<Item = (std::net::UdpSocket, std::net::TcpListener)>) -> Self {
+        let named = pairs.into_iter().map(|(packets, streams)| ((String::new(), packets), (String::new(), streams)));
+        let (packets, streams) = named.unzip();
+        Self { packets, streams }
     }
 
     /// Removes the TCP socket with this name, which is not for the DNS server.
@@ -244,12 +249,19 @@ pub async fn resolve(
     services: ReadServices,
     ask: Ask,
     servers: NameServers,
+    report: ReportDenial,
 ) -> io::Result<()> {
     let (packets, streams) = sockets.open()?;
+    let port = servers.port;
+    let forwards = |address: io::Result<SocketAddr>| address.is_ok_and(|address| address.port() == port);
+    let (packets, closed_packets): (Vec<_>, Vec<_>) = packets.into_iter().partition(|socket| forwards(socket.local_addr()));
+    let (streams, closed_streams): (Vec<_>, Vec<_>) = streams.into_iter().partition(|socket| forwards(socket.local_addr()));
     let own = packets.first().ok_or_else(|| io::Error::other("systemd has passed no socket for UDP"))?.local_addr()?;
-    let upstream = Upstream::new(servers.file, servers.port, own);
-    let source = Source::new(&config, Role::Resolver(Arc::new(Mutex::new(services)), Arc::new(upstream)), ask);
+    let (services, upstream) = (Arc::new(Mutex::new(services)), Arc::new(Upstream::new(servers.file, port, own)));
+    let source = Source::new(&config, Role::Resolver(Arc::clone(&services), OtherNames::Forwarded(upstream)), ask);
+    let closed = Source { role: Role::Resolver(services, OtherNames::Denied(report)), ..source.clone() };
     let mut tasks = JoinSet::new();
+    closed.serve(&mut tasks, closed_packets, closed_streams);
     source.serve(&mut tasks, packets, streams);
     info!("the resolver listens on {own}");
     tasks.join_next().await.transpose().map(drop).map_err(io::Error::other)
@@ -340,7 +352,15 @@ enum Role {
     /// The agent's server.
     Server(watch::Receiver<ServicesRevision>),
     /// The resolver of tasks.
-    Resolver(Arc<Mutex<ReadServices>>, Arc<Upstream>),
+    Resolver(Arc<Mutex<ReadServices>>, OtherNames),
+}
+
+/// What the resolver does with names outside the cluster.
+#[derive(Clone)]
+enum OtherNames {
+    Forwarded(Arc<Upstream>),
+    /// For tasks with an empty `egress`.
+    Denied(ReportDenial),
 }
 
 enum Reply {
@@ -426,18 +446,34 @@ impl Source {
 
     fn reply(&self, mut answer: Vec<u8>, knowledge: Knowledge, query: &[u8], transport: Transport, client: IpAddr) -> Reply {
         // A task gets no SERVFAIL: that would end its search before a name that it may reach, all of which the node has.
-        let Role::Resolver(_, upstream) = &self.role else {
+        let Role::Resolver(_, other_names) = &self.role else {
             if knowledge != Knowledge::Complete {
                 message::doubt(&mut answer);
             }
             return Reply::Own(answer);
         };
-        match message::offer_recursion(&mut answer) {
-            Recursion::Needless => Reply::Own(answer),
-            Recursion::Needed => match upstream.forward(query, transport == Transport::Stream, client) {
-                Some(response) => Reply::Later(response.map(|response| response.or(Some(answer))).boxed()),
-                None => Reply::Own(answer),
-            },
+        match (message::offer_recursion(&mut answer), other_names) {
+            (Recursion::Needless, _) => Reply::Own(answer),
+            (Recursion::Needed, OtherNames::Forwarded(upstream)) => {
+                match upstream.forward(query, transport == Transport::Stream, client) {
+                    Some(response) => Reply::Later(response.map(|response| response.or(Some(answer))).boxed()),
+                    None => Reply::Own(answer),
+                }
+            }
+            (Recursion::Needed, OtherNames::Denied(report)) => {
+                message::deny(&mut answer);
+                self.report_denial(report, query, client);
+                Reply::Own(answer)
+            }
+        }
+    }
+
+    fn report_denial(&self, report: &ReportDenial, query: &[u8], client: IpAddr) {
+        let (Some(name), IpAddr::V4(task)) = (message::wanted_name(query), client) else { return };
+        let zones = &mut self.names.lock().unwrap_or_else(PoisonError::into_inner).0;
+        zones.set_task(task);
+        if !zones.is_found_by_search(&name) {
+            report(task, name.trim_end_matches('.'));
         }
     }
 }

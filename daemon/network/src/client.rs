@@ -2,6 +2,7 @@
 //! its response. The service may be of another release.
 
 use crate::error::{Error, cannot};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Write};
@@ -40,10 +41,22 @@ pub struct Status {
     pub failed_tasks: BTreeMap<String, String>,
 }
 
+/// The attempts of a task to reach something that its `egress` does not allow.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refused {
+    /// Its name in the plan, which it may have left since.
+    pub task: String,
+    /// `192.0.2.1:25/tcp`, or `192.0.2.1/icmp`.
+    pub target: String,
+    /// The number of refused packets.
+    pub count: u64,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Request {
     Refresh,
+    TakeRefused,
     Attach { task: String, pid: u32 },
 }
 
@@ -57,6 +70,14 @@ pub fn refresh() -> Result<Status, Error> {
     request(&Request::Refresh)
 }
 
+/// Returns what the router has refused since the last call. A task and a target can occur several times.
+///
+/// # Errors
+/// The service does not respond, or cannot read the router's record.
+pub fn take_refused() -> Result<Vec<Refused>, Error> {
+    request(&Request::TakeRefused)
+}
+
 /// Connects the network namespace of the process `pid` as that of the container `task` of the plan. It gets the link `eth0`.
 /// It tries for some seconds, because a plan that has come since the task was started may fail at first.
 ///
@@ -65,14 +86,14 @@ pub fn refresh() -> Result<Status, Error> {
 pub fn attach(task: &str, pid: u32) -> Result<(), Error> {
     let deadline = Instant::now() + START_TIMEOUT;
     loop {
-        match request(&Request::Attach { task: task.to_owned(), pid }) {
+        match request::<Status>(&Request::Attach { task: task.to_owned(), pid }) {
             Err(_) if Instant::now() < deadline => thread::sleep(ATTACH_INTERVAL),
             result => return result.map(drop),
         }
     }
 }
 
-fn request(request: &Request) -> Result<Status, Error> {
+fn request<T: DeserializeOwned>(request: &Request) -> Result<T, Error> {
     let deadline = Instant::now() + START_TIMEOUT;
     let response = loop {
         match exchange(request) {
@@ -84,7 +105,7 @@ fn request(request: &Request) -> Result<Status, Error> {
     response.map_err(cannot("reach droverd-network.service"))?.map_err(Error::Problem)
 }
 
-fn exchange(request: &Request) -> io::Result<Result<Status, String>> {
+fn exchange<T: DeserializeOwned>(request: &Request) -> io::Result<Result<T, String>> {
     let mut stream = UnixStream::connect(SOCKET)?;
     stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
     stream.write_all((serde_json::to_string(request)? + "\n").as_bytes())?;

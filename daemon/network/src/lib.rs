@@ -1,4 +1,4 @@
-//! A node's part of the cluster network (docs/operating/network.md). Of the rest of drover, this crate only knows how a subnet is laid out.
+//! A node's part of the cluster network (docs/operating/network.md). Of the rest of drover, this crate only knows subnets and `egress`.
 //!
 //! ```text
 //!  task ──veth──┐ ┌───────── the router, a network namespace ─────────┐
@@ -13,6 +13,7 @@
 
 mod apps;
 mod client;
+mod egress;
 mod error;
 mod firewall;
 mod forwarding;
@@ -31,12 +32,13 @@ mod task_links;
 mod tunnel;
 mod warnings;
 
-pub use client::{Status, attach, refresh};
+pub use client::{Refused, Status, attach, refresh, take_refused};
 pub use error::Error;
 pub use firewall::inspect_bridge;
 pub use guard::keep_guard;
 pub use plan::{
-    DIRECTORY, NODE_LINK, Peer, Plan, Protocol, PublishedPort, ROUTER_NAMESPACE, TASK_NAMESPACES, TUNNEL_LINK, Task, Transport,
+    CLUSTER_NAMES_PORT, DIRECTORY, NODE_LINK, Peer, Plan, Protocol, PublishedPort, ROUTER_NAMESPACE, TASK_NAMESPACES,
+    TUNNEL_LINK, Task, Transport,
 };
 pub use programs::{PROGRAMS, find_program};
 pub use service::{remove, serve};

@@ -3,7 +3,8 @@
 //! start, a restart and a repair take the same path.
 
 use crate::apps::outdated_flows;
-use crate::client::Status;
+use crate::client::{Refused, Status};
+use crate::egress;
 use crate::error::{Error, cannot};
 use crate::firewall::Firewall;
 use crate::forwarding;
@@ -26,6 +27,9 @@ use std::path::{Path, PathBuf};
 
 /// The range and the subnet for which the router was made.
 const LAYOUT: &str = "/run/drover-network/layout";
+
+/// Most refusals that wait for the agent. Further ones are not reported.
+const REFUSED_MAX: usize = 8192;
 
 /// A new namespace has the node's settings for links, so all that matter are set.
 const ROUTER_SETTINGS: [(&str, &str); 10] = [
@@ -68,6 +72,10 @@ pub(crate) struct Network {
     guard: Option<Guard>,
     opened: BTreeMap<String, bool>,
     udp_ports: BTreeSet<(u16, Ipv4Addr)>,
+    /// Whether the router has a record of refusals.
+    has_record: bool,
+    /// What was taken from that record, and waits for the agent.
+    refused: Vec<Refused>,
     /// The error of the last inspection.
     inspection: Option<String>,
 }
@@ -110,8 +118,11 @@ impl Network {
             guard: None,
             opened: BTreeMap::new(),
             udp_ports: BTreeSet::new(),
+            has_record: false,
+            refused: Vec::new(),
             inspection: None,
         };
+        network.has_record = egress::limited_tasks(plan).any(|(address, _)| network.tasks.name_at(address).is_some());
         network.inspect(plan);
         Ok(network)
     }
@@ -170,6 +181,26 @@ impl Network {
         self.tasks.attach(&self.router, plan, self.surroundings.mtu(plan, &self.paths), task, pid)
     }
 
+    /// See [`take_refused`](crate::take_refused).
+    pub(crate) fn take_refused(&mut self) -> Result<Vec<Refused>, Error> {
+        self.read_record()?;
+        Ok(std::mem::take(&mut self.refused))
+    }
+
+    /// The record has addresses, so it must be read before another task gets one of them.
+    fn read_record(&mut self) -> Result<(), Error> {
+        let mut taken = Vec::new();
+        if self.has_record {
+            self.router.enter(&mut || egress::take_refused().map(|refused| taken = refused))?;
+        }
+        let named = taken
+            .into_iter()
+            .filter_map(|(address, target, count)| Some(Refused { task: self.tasks.name_at(address)?.clone(), target, count }));
+        self.refused.extend(named);
+        self.refused.truncate(REFUSED_MAX);
+        Ok(())
+    }
+
     fn compare(&mut self, plan: &Plan) -> Result<bool, Error> {
         let surroundings = Surroundings::read()?;
         let mut has_changed = surroundings != self.surroundings;
@@ -213,8 +244,16 @@ impl Network {
                 if exists { nft("delete table netdev drover\n") } else { Ok(()) }
             })?;
         }
+        if let Err(error) = self.read_record() {
+            eprintln!("ignoring that refused connections are not counted: {error}");
+        }
         self.tasks.remove_unplanned(&self.router, Some(plan))?;
-        self.router.enter(&mut || rules::of_router(plan).load(&mut self.router_table).map(drop))?;
+        let (own, has_egress) = (self.surroundings.addresses(), egress::limited_tasks(plan).next().is_some());
+        if has_egress && self.surroundings.links.is_empty() {
+            return Err(Error::Problem("`egress` needs the addresses of the node, and they cannot be read".to_owned()));
+        }
+        self.router.enter(&mut || rules::of_router(plan, &own).load(&mut self.router_table).map(drop))?;
+        self.has_record = has_egress;
         self.router.enter(&mut || remove_connections(&outdated_flows(plan, self.apps.as_ref())))?;
         self.apps.get_or_insert_default().extend(plan.apps.clone());
         if self.uplink == Some((mtu, plan.transport)) {

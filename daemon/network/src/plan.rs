@@ -1,7 +1,7 @@
 //! The desired state of a node's network. Root reads it, so all text in it is checked before it becomes part of a command or a rule.
 
 use crate::error::{Error, cannot};
-use drover_core::model::cluster::network::Subnet;
+use drover_core::model::cluster::network::{Egress, Subnet};
 use drover_files::Durability;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +28,9 @@ pub const NODE_LINK: &str = "drover-node";
 
 /// The WireGuard link. It is made in the node's namespace, where its socket stays, and moved into the router.
 pub const TUNNEL_LINK: &str = "drover-wg";
+
+/// The router's port at which the resolver must only give the cluster's names. Tasks with an empty `egress` are led there from port 53.
+pub const CLUSTER_NAMES_PORT: u16 = 54;
 
 pub(crate) const TASK_LINK_PREFIX: &str = "task-";
 
@@ -76,6 +79,9 @@ pub struct Plan {
     /// Whether it only has the apps that the node has asked for.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_partial: bool,
+    /// The public addresses of the cluster's nodes, which do not count as the internet. They only matter if a task may reach that.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub public_nodes: BTreeSet<Ipv4Addr>,
 }
 
 /// The addresses of instances, by that of their app. An instance outside the cluster network has the address of its node.
@@ -114,6 +120,9 @@ pub struct Task {
     pub audiences: BTreeSet<String>,
     /// Its ports that everybody reaches at the node's addresses.
     pub ports: Vec<PublishedPort>,
+    /// What it may reach outside the range. `None`: everything, and also its node at the address in the range.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub egress: Option<Egress>,
 }
 
 /// A port of a task that is published on its node.
@@ -247,6 +256,7 @@ mod tests {
             apps: Apps::default(),
             fenced: Apps::default(),
             is_partial: false,
+            public_nodes: BTreeSet::new(),
         }
     }
 

@@ -3,12 +3,13 @@
 //! Who may reach whom is decided where a connection is opened: in the router by the source address, which the reverse path filter keeps
 //! tasks from forging, and on the node by the control group. What is not allowed is [refused](crate::refusals).
 
-use crate::apps;
-use crate::plan::{NODE_LINK, Plan, TUNNEL_LINK, Transport};
+use crate::plan::{CLUSTER_NAMES_PORT, NODE_LINK, Plan, TUNNEL_LINK, Transport};
 use crate::refusals::{self, DENY, DENY_LATER, REFUSE};
 use crate::table::{Set, Table};
+use crate::{apps, egress};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
+use std::net::Ipv4Addr;
 use std::sync::LazyLock;
 
 /// The router's end of [`NODE_LINK`].
@@ -39,7 +40,8 @@ pub(crate) struct ControlGroup {
     pub(crate) audiences: BTreeSet<String>,
 }
 
-pub(crate) fn of_router(plan: &Plan) -> Table {
+/// `own`: the addresses of this node.
+pub(crate) fn of_router(plan: &Plan, own: &[Ipv4Addr]) -> Table {
     let (range, subnet, node) = (plan.range, plan.subnet, plan.subnet.node());
     let mut table = Table::default();
     let mut tasks = Set { element_type: "ipv4_addr : verdict", ..Set::default() };
@@ -68,6 +70,9 @@ pub(crate) fn of_router(plan: &Plan) -> Table {
         format!("iifname \"{UPLINK}\" ip saddr {node} ip ttl {} accept", NODE_TTL - 1),
         format!("iifname \"{UPLINK}\" ip daddr . meta l4proto . th dport @published accept"),
         format!("iifname {{ \"{UPLINK}\", \"{TUNNEL_LINK}\" }} {DENY}"),
+    ]);
+    forward.extend(egress::add_rules(&mut table, plan, own));
+    forward.extend([
         format!("ip daddr != {range} accept"),
         format!("ip daddr {node} accept"),
         "ip saddr vmap @tasks".to_owned(),
@@ -76,7 +81,7 @@ pub(crate) fn of_router(plan: &Plan) -> Table {
     // Other nodes only probe the router. Its name server is for this node.
     let input = vec![
         format!("ip saddr {node} ip ttl != {NODE_TTL} meta l4proto {{ tcp, udp }} drop"),
-        format!("ip saddr != {subnet} meta l4proto {{ tcp, udp }} th dport 53 drop"),
+        format!("ip saddr != {subnet} meta l4proto {{ tcp, udp }} th dport {{ 53, {CLUSTER_NAMES_PORT} }} drop"),
         format!("ip saddr {range} accept"),
     ];
     table.add_chain("input", Some("type filter hook input priority 0; policy drop"), input);

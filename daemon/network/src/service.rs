@@ -6,6 +6,7 @@ use crate::guard::GUARDED_SOCKET;
 use crate::network::{self, Network};
 use crate::plan::{DIRECTORY, Plan};
 use crate::tunnel::Tunnel;
+use serde_json::json;
 use std::convert::Infallible;
 use std::fs::{self, DirBuilder, File};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -106,9 +107,13 @@ impl Service<'_> {
         client.set_write_timeout(Some(CLIENT_TIMEOUT))?;
         let mut line = Vec::new();
         BufReader::new(client.take(REQUEST_BYTES_MAX)).read_until(b'\n', &mut line)?;
-        let result =
-            serde_json::from_slice(&line).map_err(cannot("read the request")).and_then(|request| self.execute(request));
-        client.write_all(&serde_json::to_vec(&result.map(|()| &self.status).map_err(|error| error.to_string()))?)
+        let result = serde_json::from_slice(&line).map_err(cannot("read the request")).and_then(|request| match request {
+            Request::TakeRefused => {
+                Ok(json!(self.network.as_mut().map(Network::take_refused).transpose()?.unwrap_or_default()))
+            }
+            other => self.execute(other).map(|()| json!(self.status)),
+        });
+        client.write_all(&serde_json::to_vec(&result.map_err(|error| error.to_string()))?)
     }
 
     fn execute(&mut self, request: Request) -> Result<(), Error> {

@@ -9,7 +9,7 @@ use drover_core::model::cluster::network::Subnet;
 use ipnet::Ipv4Net;
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// Marks drover's routes on the node. No routing daemon has this number.
 pub(crate) const ROUTE_PROTOCOL: &str = "208";
@@ -86,6 +86,11 @@ impl Surroundings {
 
     pub(crate) fn link(&self, name: &str) -> Option<&Link> {
         self.links.iter().find(|link| link.ifname == name)
+    }
+
+    /// The node's addresses, on all links.
+    pub(crate) fn addresses(&self) -> Vec<Ipv4Addr> {
+        self.links.iter().flat_map(Link::blocks).map(|block| block.addr()).collect()
     }
 
     /// Whether the two differ at most in drover's own routes, which lead to no peer's address.

@@ -65,6 +65,11 @@ impl TaskLinks {
         failures
     }
 
+    /// The task that has or had a link with this address.
+    pub(crate) fn name_at(&self, address: Ipv4Addr) -> Option<&String> {
+        self.names.get(&address)
+    }
+
     pub(crate) fn has(&self, name: &str, address: Ipv4Addr) -> bool {
         self.names.get(&address).is_some_and(|holder| holder == name)
     }

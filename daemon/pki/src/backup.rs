@@ -135,6 +135,8 @@ pub struct Backup {
     pub destination: Option<Vec<u8>>,
     /// Whether the restored cluster is a rehearsal.
     pub is_rehearsal: bool,
+    /// Whether its tasks reach nothing outside it.
+    pub is_sealed: bool,
 }
 
 impl Backup {
@@ -168,6 +170,7 @@ impl Backup {
             history: None,
             destination: None,
             is_rehearsal: false,
+            is_sealed: false,
         })
     }
 
@@ -222,7 +225,10 @@ impl Backup {
         files::create_dir(&dir).map_err(directory::io_error("make the directory", &dir))?;
         let snapshot = dir.join(SNAPSHOT);
         files::write_atomically(&snapshot, &self.bytes[self.snapshot_at..]).map_err(directory::io_error("write", &snapshot))?;
-        write_request(data_dir, &serde_json::json!({ "alone": true, "rehearsal": self.is_rehearsal }))?;
+        write_request(
+            data_dir,
+            &serde_json::json!({ "alone": true, "rehearsal": self.is_rehearsal, "sealed": self.is_sealed }),
+        )?;
         self.keys.iter().try_for_each(|key| key.store(data_dir))?;
         if let Some(destination) = &self.destination {
             let file = data_dir.join(RESTORED_DESTINATION);

@@ -313,6 +313,25 @@ fn a_network_that_protects_a_service_is_refused() {
 }
 
 #[test]
+fn a_service_with_only_internal_networks_gets_an_empty_egress() {
+    let networks = "{front: , back: {internal: 'true'}, default: {internal: true}, theirs: {internal: true, external: true}, odd: {internal: 7}}";
+    for (keys, egress) in [
+        ("", json!([])),
+        ("networks: [back, default]", json!([])),
+        ("networks: [back, front]", Value::Null),
+        ("networks: [theirs]", Value::Null),
+        ("networks: [odd]", Value::Null),
+        ("network_mode: bridge", Value::Null),
+        ("network_mode: host", Value::Null),
+        ("networks: [back], x-drover: {egress: [internet]}", json!(["internet"])),
+    ] {
+        let translation = project(&format!("services: {{web: {{image: a, {keys}}}}}\nnetworks: {networks}"), &[]);
+        check(&translation, "web", &json!({ "egress": egress }));
+        assert_eq!(translation.internal.contains("web"), egress == json!([]), "{keys}");
+    }
+}
+
+#[test]
 fn the_paths_of_an_app_become_volumes_on_request() {
     let two = |a: &str, b: &str, more: &str, paths_as_volumes| {
         let text = format!("services: {{a: {{image: a, volumes: ['{a}']}}, b: {{image: b, volumes: ['{b}'], {more}}}}}");

@@ -4,7 +4,8 @@ use super::format::Format;
 use crate::exit::{Exit, Failure};
 use crate::screen::Screen;
 use drover_api::encoding;
-use drover_compose::{Found, Input, Source, Translation, override_of};
+use drover_api::v2::definition::read_applied;
+use drover_compose::{Finding, Found, Input, Source, Translation, override_of};
 use std::path::{Path, PathBuf};
 
 /// The options of `docker compose` that decide what a project is.
@@ -108,9 +109,21 @@ impl Files {
         let source = (!names.is_empty()).then(|| names.join(", "))?;
         let input = args.input(self.sources, self.first.as_deref());
         let mut translation = drover_compose::translate(&input);
+        open_what_cannot_be_limited(&mut translation);
         translation.reports.extend(args.found.iter().flat_map(|found| found.reports.clone()));
         translation.reports.sort();
         translation.reports.dedup();
         Some(Project { source, translation, directory: input.directory })
+    }
+}
+
+/// A service on internal networks that `egress` could not limit still runs, with a report.
+fn open_what_cannot_be_limited(Translation { apps, internal, reports, .. }: &mut Translation) {
+    for (name, app) in apps.iter_mut().filter(|(name, _)| internal.contains(*name)) {
+        let (_, errors) = read_applied(std::slice::from_ref(&*app), |_| None);
+        let Some((_, why)) = errors.iter().find(|(path, _)| path.ends_with("/egress")) else { continue };
+        let message = format!("are internal, but the service reaches the outside, because that {why}");
+        reports.push(Finding { key: format!("services.{name}.networks"), message });
+        app.as_object_mut().into_iter().for_each(|members| _ = members.remove("egress"));
     }
 }

@@ -178,6 +178,7 @@ impl NodeQueries {
             },
             NodeQuery::PullProgress { task } => Images::progress(&task, ledger),
             NodeQuery::Transfer(transfer) => return self.transfers.start(name, transfer, ledger, self.systemd.clone()),
+            NodeQuery::Refusals { within } => return send(self.opener.clone(), name, self.network.clone().refusals(within)),
             NodeQuery::ProbeNetwork { routers } => {
                 return send(self.opener.clone(), name, self.network.clone().probe(routers));
             }

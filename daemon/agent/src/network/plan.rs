@@ -60,6 +60,7 @@ pub(super) fn plan(
         apps: BTreeMap::new(),
         fenced: BTreeMap::new(),
         is_partial: services.is_partial,
+        public_nodes: public_nodes(services, tasks),
     };
     let is_known = |task: &TaskId| previous.is_some_and(|plan| plan.tasks.contains_key(&container_name(task)));
     let (known, new): (Vec<_>, Vec<_>) =
@@ -82,7 +83,10 @@ pub(super) fn plan(
             addresses.insert(address);
             host_ports.extend(keys());
             let is_container = spec.image.is_some() && !spec.options.has_steps();
-            plan.tasks.insert(container_name(task), Task { address, is_container, audiences, ports });
+            plan.tasks.insert(
+                container_name(task),
+                Task { address, is_container, audiences, ports, egress: spec.options.egress.clone() },
+            );
         }
     }
     for (task, spec) in tasks.iter().filter(|(_, spec)| !spec.options.downloads.is_empty()) {
@@ -112,6 +116,20 @@ pub(super) fn plan(
     }
     plan.reachable.retain(|_, addresses| !addresses.is_empty());
     Some(plan)
+}
+
+/// The public addresses of all nodes, also those in front of a NAT. Empty unless a task needs them.
+fn public_nodes(services: &Services, tasks: &Tasks) -> BTreeSet<Ipv4Addr> {
+    if !tasks.values().any(|spec| spec.options.egress.as_ref().is_some_and(|egress| egress.has_internet)) {
+        return BTreeSet::new();
+    }
+    let endpoints = services.nodes.values().filter_map(|node| Some(node.peer.as_ref()?.endpoint?.ip()));
+    let all = services.nodes.values().map(|node| node.address).chain(endpoints);
+    all.filter_map(|address| match address {
+        IpAddr::V4(address) => network::is_public(address).then_some(address),
+        IpAddr::V6(_) => None,
+    })
+    .collect()
 }
 
 fn published(mapping: &PortMapping) -> impl Iterator<Item = PublishedPort> {
@@ -204,6 +222,22 @@ mod tests {
         let range = planned(&services, &Tasks::new(), None).app_range.unwrap();
         services.subnet = Some(range.to_string().parse().unwrap());
         assert_eq!(planned(&services, &Tasks::new(), None).app_range, None);
+    }
+
+    #[test]
+    fn a_task_has_its_egress_and_the_internet_lacks_the_public_addresses_of_nodes() {
+        let nodes = serde_json::json!({
+            "a": {"name": "a", "address": "192.88.99.1"},
+            "b": {"name": "b", "address": "10.0.0.2", "peer": {"subnet": "10.208.2.0/23", "endpoint": "192.88.99.2:0"}},
+        });
+        let services = Services { nodes: Arc::new(serde_json::from_value(nodes).unwrap()), ..services() };
+        let (id, mut spec) = task("own", "/a", Some(3));
+        assert!(planned(&services, &[(id.clone(), spec.clone())].into(), None).public_nodes.is_empty());
+        let egress = Some(network::Egress { has_internet: true, ..network::Egress::default() });
+        Arc::make_mut(&mut spec).options.egress.clone_from(&egress);
+        let plan = planned(&services, &[(id, spec)].into(), None);
+        assert_eq!(plan.tasks["own"].egress, egress);
+        assert_eq!(plan.public_nodes, [[192, 88, 99, 1].into(), [192, 88, 99, 2].into()].into());
     }
 
     #[test]

@@ -3,6 +3,7 @@
 
 use super::daemons::{Daemon, after_router, identity, named, service};
 use drover_core::node::unit::PropertyValue;
+use drover_network::CLUSTER_NAMES_PORT;
 use itertools::Itertools;
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -42,10 +43,11 @@ impl Resolver {
     /// The units for a router with this address and network namespace.
     pub(super) fn at(&self, router: Ipv4Addr, namespace: &Path) -> Daemon {
         use PropertyValue as V;
+        let sockets = [53, CLUSTER_NAMES_PORT].into_iter().cartesian_product(["Datagram", "Stream"]);
         let properties = named(vec![
             ("Description", V::Text("drover: name server of tasks".to_owned())),
             ("NetworkNamespacePath", V::Text(namespace.to_string_lossy().into_owned())),
-            ("Listen", V::Pairs(["Datagram", "Stream"].map(|kind| (kind.to_owned(), format!("{router}:53"))).into())),
+            ("Listen", V::Pairs(sockets.map(|(port, kind)| (kind.to_owned(), format!("{router}:{port}"))).collect())),
             ("FreeBind", V::Bool(true)),
             after_router(),
             ("CollectMode", V::Text("inactive-or-failed".to_owned())),

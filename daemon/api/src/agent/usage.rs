@@ -1,12 +1,14 @@
 //! Resource usage as agents report it, and the queries that a leader sends to a node.
 
 use super::files::{FileError, FileList, FilePage, FileQuery};
+use super::refusals::TaskRefusals;
 use super::transfers::NodeTransfer;
 use super::volume_files::{FileComparison, VolumeFilesQuery};
 use crate::drover::{FileSystem, ImageOperation, Images, Pressure, PullProgress, TaskProcess, TaskUnit, UsageSeries, Use};
 use crate::exec::NodeExec;
 use drover_core::decide::services::RequestCounter;
 use drover_core::model::cluster::assignment::AssignedInstance;
+use drover_core::model::cluster::network::Scope;
 use drover_core::model::cluster::node_upgrade::{UpgradeOrder, UpgradeReport};
 use drover_core::model::ids::{AppId, TaskId, VolumeId};
 use drover_core::model::time::Millis;
@@ -211,6 +213,11 @@ pub enum NodeQuery {
         /// The addresses of their routers.
         routers: Vec<Ipv4Addr>,
     },
+    /// What their `egress` has refused to tasks. The reply takes at most 2 s.
+    Refusals {
+        /// The app, job or group of the tasks.
+        within: Scope,
+    },
     /// The instances that are assigned to the node. Restored masters ask before their first assignment.
     Instances,
     /// What an edge has counted for an app.
@@ -312,6 +319,11 @@ pub enum NodeReply {
         mtu: u16,
         /// In the order of the query.
         peers: Vec<PeerProbe>,
+    },
+    /// What was refused to tasks.
+    Refusals {
+        /// Those with the newest refusals.
+        tasks: Vec<TaskRefusals>,
     },
     /// The instances that are assigned to the node.
     Instances {

@@ -230,6 +230,7 @@ impl<'a> Reader<'a, '_> {
             return None;
         }
         system::check_job(&job, self.errors);
+        crate::template::egress::check(job.template(), "", self.errors);
         self.check_size(&job);
         Some(job)
     }

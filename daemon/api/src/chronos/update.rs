@@ -93,5 +93,6 @@ pub fn keep_own_members(
         ..job
     };
     system::check_job(&job, &mut errors);
+    crate::template::egress::check(job.template(), "", &mut errors);
     if errors.is_empty() { Ok(job) } else { Err(Error::Invalid(errors)) }
 }

@@ -221,9 +221,9 @@ fn add(path: String, value: &Value, fields: &mut BTreeMap<String, Value>) {
         Value::Object(members) => {
             members.iter().for_each(|(key, value)| add(format!("{path}/{}", escape(key)), value, fields));
         }
-        // In all definitions an empty list means the same as a missing one.
         Value::Null => {}
-        Value::Array(items) if items.is_empty() => {}
+        // Any other empty list means the same as a missing one.
+        Value::Array(items) if items.is_empty() && path != "/egress" => {}
         other => _ = fields.insert(path, other.clone()),
     }
 }

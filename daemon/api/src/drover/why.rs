@@ -31,8 +31,27 @@ pub struct Why {
     /// How the last instances of the app have ended, the newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ends: Vec<End>,
+    /// What the present `egress` has refused to its tasks, the newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub refused: Vec<RefusedTarget>,
     /// The reason in one or two sentences.
     pub summary: String,
+}
+
+/// Something outside the cluster network that tasks have tried to reach.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct RefusedTarget {
+    /// `192.0.2.1:25/tcp`, `192.0.2.1/icmp`, or a name that was not resolved.
+    pub target: String,
+    /// Host name of the node that has this address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// The number of attempts. There may have been more.
+    pub count: u64,
+    /// The time of the last attempt, to within some seconds.
+    pub last_at: Time,
 }
 
 /// A reason why an edge does not serve an app as its labels ask.

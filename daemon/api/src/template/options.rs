@@ -1,6 +1,7 @@
 //! The tables of the fields that apps and jobs share, and their view. A row gives the reader, the schema, and the partial updates of
 //! Marathon's and Chronos' API. A field whose name or meaning depends on other members or on the API is read in [`crate::template`].
 
+use super::egress;
 use super::files::{self, FileView};
 use super::resources::{self, DeviceView, read_cpus, read_devices, read_gpus, read_limits_or_blank, read_mebibytes, read_mem};
 use super::volumes::RequestView;
@@ -8,11 +9,11 @@ use crate::drover::resource_limits::ResourceLimits;
 use crate::field::Read::Any;
 use crate::field::{self, Field};
 use crate::read::{JsonField, set};
-use crate::schema::parts::{boolean, cpus, list, size, whole};
+use crate::schema::parts::{boolean, cpus, list, size, text, whole};
 
 use crate::validation::ValidationErrors;
 use drover_core::model::apps::app::App;
-use drover_core::model::cluster::network::Scope;
+use drover_core::model::cluster::network::{Egress, Scope};
 use drover_core::model::ids::{AppId, GroupId};
 use drover_core::model::tasks::resources::Scalars;
 use drover_core::model::tasks::task_options::TaskOptions;
@@ -41,6 +42,8 @@ pub(super) const FIELDS: &[Field<TaskOptions>] = &[
         Any(|at, options, errors| set(&mut options.limits, read_limits_or_blank(at, errors)))),
     ("devices", || list(resources::device_schema()), "Devices of the node, by the names in its [agent.devices].",
         Any(|at, options, errors| set(&mut options.devices, read_devices(at, errors)))),
+    ("egress", || list(text()), "What the tasks may connect to outside the cluster network: \"internet\" for public addresses, IPv4 addresses, and networks such as \"10.1.2.0/24\". An empty list allows nothing. Default: everything.",
+        Any(|at, options, errors| options.egress = Some(egress::read(at, errors)))),
     ("files", || list(files::schema()), "Files whose contents are part of the definition, and that each task gets. A change of a content deploys a new version.",
         Any(|at, options, errors| set(&mut options.files, files::read(at, errors)))),
 ];
@@ -85,6 +88,10 @@ pub(crate) struct OptionsView<'a> {
     /// Who may reach it on the cluster network, besides its top-level group.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     reachable_from: Vec<&'a str>,
+    /// What it may reach outside that network. Without this member, everything.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Vec<String>", default))]
+    egress: Option<Vec<String>>,
     /// The service that a job runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     service: Option<&'a str>,
@@ -108,6 +115,7 @@ impl<'a> OptionsView<'a> {
             volumes: Some(RequestView::of(volumes)).filter(|volumes| has_default_volume || !volumes.is_empty()),
             files: files.iter().map(FileView::of).collect_vec(),
             reachable_from: network.iter().flat_map(|network| &network.reachable_from).map(Scope::as_str).collect_vec(),
+            egress: template.options.egress.as_ref().map(Egress::entries),
             service: service.as_ref().map(|service| service.unit.as_str()),
             app: template.options.app_of_service().map(AppId::as_str),
             system: template.system(),

@@ -504,6 +504,7 @@ impl AppMembers {
         routes::check(&app, path, errors);
         sidecars::check(&app, path, errors);
         system::check_app(&app, path, errors);
+        crate::template::egress::check(app.template(), path, errors);
         check_combinations(&app, path, errors);
         check_labels(&app, before, at, errors);
         is_app.then_some(app)

@@ -187,6 +187,7 @@ fn reasons(why: &[NoMatchReason]) -> Vec<&'static str> {
         | NoMatchReason::Device { .. }
         | NoMatchReason::Lacks(_)
         | NoMatchReason::Network(_)
+        | NoMatchReason::Seal(_)
         | NoMatchReason::Nix => "UnfulfilledConstraint",
         NoMatchReason::Cpus { .. } => "InsufficientCpus",
         NoMatchReason::Memory { .. } => "InsufficientMemory",

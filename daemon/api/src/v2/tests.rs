@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 mod containers;
+mod egress;
 mod every_node;
 mod leniency;
 mod networks;

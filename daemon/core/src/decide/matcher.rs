@@ -17,7 +17,8 @@ use crate::model::tasks::resources::{Allocation, Pools, Ports, Scalars};
 use crate::model::tasks::sandbox;
 use crate::model::tasks::store_paths::{self, StorePath};
 use crate::model::tasks::template::Template;
-use crate::state::{Seats, VolumeWait};
+use crate::model::tasks::way_out::WayOut;
+use crate::state::{ClusterState, Seats, VolumeWait};
 use itertools::Itertools;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,6 +65,8 @@ pub struct Requirements {
     pub privileges: Vec<Privilege>,
     /// What its agent must support.
     pub abilities: Vec<Ability>,
+    /// Why its connections cannot be limited. That only counts if it needs [`Ability::Egress`].
+    pub way_out: Option<WayOut>,
     /// Paths of the Nix store in its definition.
     pub store_paths: BTreeSet<StorePath>,
     /// Agents that probably have these paths, or its image. Others have to fetch them.
@@ -90,6 +93,8 @@ const FETCH_PENALTY: u64 = 250;
 impl Requirements {
     /// What every kind of task requires.
     fn new(template: Template<'_>, store_paths: BTreeSet<StorePath>, released_ports: Arc<ReleasedPorts>) -> Self {
+        let privileges = template.privileges();
+        let way_out = template.ways_out(&privileges).next();
         Self {
             scalars: template.room(),
             ports: Vec::new(),
@@ -99,8 +104,9 @@ impl Requirements {
             accepted_roles: BTreeSet::new(),
             systemd_min: (template.options.all_sidecars().map(|one| sandbox::systemd_needed(&one.properties)))
                 .fold(sandbox::systemd_needed(template.properties), Ord::max),
-            privileges: template.privileges(),
+            privileges,
             abilities: template.abilities(),
+            way_out,
             store_paths,
             preferred_agents: BTreeSet::new(),
             data_nodes: None,
@@ -127,6 +133,15 @@ impl Requirements {
     /// The requirements of a run. `arguments` are appended to those of the job.
     pub fn of_run(job: &Job, arguments: &[String], released_ports: Arc<ReleasedPorts>) -> Self {
         Self::new(job.template(), store_paths::of_run(job, arguments), released_ports)
+    }
+
+    /// Adds what the [seal](ClusterState::seal) requires, if there is one.
+    #[must_use]
+    pub(crate) fn under_seal(mut self, state: &ClusterState) -> Self {
+        if state.seal().is_some() && !self.abilities.contains(&Ability::Egress) {
+            self.abilities.push(Ability::Egress);
+        }
+        self
     }
 
     /// Adds what only holds for the instances of an app.
@@ -302,6 +317,8 @@ pub enum NoMatchReason {
     Lacks(Ability),
     /// It cannot get an address of the cluster network there.
     Network(NoAddress),
+    /// The cluster is sealed, and the task would get out, on any agent.
+    Seal(WayOut),
     /// The node has no Nix, so it cannot fetch store paths.
     Nix,
     /// The agent has its maximum number of tasks.
@@ -434,6 +451,9 @@ fn missing_resources(requirements: &Requirements, agent: &Agent, free: &Pools) -
     reasons.extend(agent.info.lacks(&requirements.abilities).map(NoMatchReason::Lacks));
     if requirements.abilities.contains(&Ability::ClusterNetwork) {
         reasons.extend(agent.no_address().map(NoMatchReason::Network));
+    }
+    if requirements.abilities.contains(&Ability::Egress) {
+        reasons.extend(requirements.way_out.clone().map(NoMatchReason::Seal));
     }
     if agent.info.bridge_addresses == Some(0) && requirements.abilities.contains(&Ability::Bridge) {
         reasons.push(NoMatchReason::Network(NoAddress::BridgeFull));
@@ -681,6 +701,7 @@ impl std::fmt::Display for NoMatchReason {
             Self::Privilege { needed } => write!(f, "{needed}"),
             Self::Lacks(ability) => write!(f, "{ability}"),
             Self::Network(why) => write!(f, "{why}"),
+            Self::Seal(way_out) => write!(f, "the cluster is sealed: {way_out}"),
             Self::Nix => {
                 write!(f, "store paths: there is no nix with a daemon; install it there, and restart droverd-agent")
             }

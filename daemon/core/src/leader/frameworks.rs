@@ -540,13 +540,19 @@ fn plan_launches(
             let (subject, version) = (if info.image.is_some() { "an image" } else { "the task" }, template.feature().version());
             return invalid(format!("{subject} needs cluster version {version}: drover cluster raise-version"));
         }
+        if state.seal().is_some()
+            && let Some(way_out) = template.ways_out(&template.privileges()).next()
+        {
+            return invalid(format!("the cluster is sealed: {way_out}"));
+        }
         if let Some(why) = agent.info.lacks(&template.abilities()).next() {
             let subject = if info.image.is_some() { "its container" } else { "it" };
             return invalid(format!("node {} cannot run {subject}: {why}", agent.info.host));
         }
     }
     let Some(executor) = executor else {
-        let spec = framework_spec::task_spec(info, &offer.framework, &offer.role, &framework.info.user, &agent.info);
+        let mut spec = framework_spec::task_spec(info, &offer.framework, &offer.role, &framework.info.user, &agent.info);
+        state.put_under_seal(&mut spec);
         return Ok(vec![launch(accepted, info, spec, launches.new_id)?]);
     };
     if !agent.info.runs_executors {

@@ -180,6 +180,7 @@ impl<'a> LaunchRequest<'a> {
                 (Source::OneOff(Box::new(app), task.clone(), command.timeout), role_of_app(whole), requirements)
             }
         };
+        let requirements = requirements.under_seal(state);
         let (instances, runs) = match &source {
             Source::App(app) => (Some(state.tasks_of_app(&app.id)), None),
             Source::Run(job, _) => (None, Some(state.tasks_of_job(&job.name))),
@@ -346,6 +347,7 @@ impl<'a> LaunchRequest<'a> {
             spec.options.write_lease = Some(lease);
         }
         spec.connect(&capacity.agent);
+        self.state.put_under_seal(&mut spec);
         self.left -= 1;
         *self.launched_on.entry(id.clone()).or_default() += 1;
         capacities.record_launch(&id, &allocation, held_for.as_ref());

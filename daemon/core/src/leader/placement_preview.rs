@@ -149,7 +149,7 @@ struct Preview<'a, 'b> {
 
 impl<'a> Preview<'a, '_> {
     fn new(state: &'a ClusterState, requirements: Requirements, role: Role) -> Self {
-        Self { state, requirements, role, stays: None, held: BTreeMap::new() }
+        Self { state, requirements: requirements.under_seal(state), role, stays: None, held: BTreeMap::new() }
     }
 
     fn of_job(state: &'a ClusterState, job: &Job) -> Self {

@@ -26,4 +26,5 @@ pub(crate) mod task_address;
 pub mod task_options;
 pub mod template;
 pub mod variables;
+pub mod way_out;
 pub mod written_paths;

@@ -12,6 +12,7 @@ pub(super) mod owners;
 pub(super) mod principals;
 pub(super) mod removed;
 pub(super) mod rotation;
+pub(super) mod seal;
 pub(super) mod secrets;
 pub(super) mod settings;
 pub(super) mod tokens;

@@ -66,6 +66,7 @@ impl ClusterState {
             return Err(Rejection::Stale(format!("a volume of agent {}", launch.agent)));
         }
         Self::check_address(agent, launch)?;
+        self.check_egress(agent, &launch.spec)?;
         // An old instance that a rollout keeps is replaced with the values that it had.
         let is_old = matches!(&launch.spec.workload, Workload::App { app, version }
             if self.apps.get(app).is_some_and(|record| (record.held().is_some() || record.fallback().is_some()) && record.app.version != *version));

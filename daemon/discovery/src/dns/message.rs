@@ -58,6 +58,17 @@ pub(super) fn offer_recursion(response: &mut [u8]) -> Recursion {
     Recursion::Needed
 }
 
+/// Turns a result of [`answer`] into NXDOMAIN. After any other error, a client would wait, or would not continue its search.
+pub(super) fn deny(response: &mut [u8]) {
+    response[3] = response[3] & 0xf0 | ResponseCode::NXDomain.low();
+}
+
+/// The name of a query, with its final dot. `None` for the types that only accompany another query or a connection.
+pub(super) fn wanted_name(query: &[u8]) -> Option<String> {
+    let query = Message::from_vec(query).ok()?.queries.into_iter().next()?;
+    (!matches!(query.query_type(), RecordType::AAAA | RecordType::PTR)).then(|| query.name().to_ascii().to_ascii_lowercase())
+}
+
 /// Turns a result of [`answer`] that denies a name or its records into SERVFAIL.
 pub(super) fn doubt(response: &mut [u8]) {
     let (is_authoritative, has_answers) = (response[2] & 0x04 != 0, response[6..8] != [0, 0]);

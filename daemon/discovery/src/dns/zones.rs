@@ -294,6 +294,23 @@ impl Zones {
         Answer::Found { records, additional, authority }
     }
 
+    /// Whether the task finds a name such as `db.shop.` in one of its search domains, after it has tried the name as it is.
+    pub(super) fn is_found_by_search(&self, name: &str) -> bool {
+        let task = self.task.and_then(|address| self.services.addresses.get(self.tasks_at.get(&address)?));
+        let group = task.map(|task| task.scope.group());
+        let mut domain = self.domain.to_ascii();
+        let mut names = vec![format!("{name}{domain}")];
+        for segment in group.iter().flat_map(|group| group.as_str().split('/')).filter(|segment| !segment.is_empty()) {
+            domain = format!("{segment}.{domain}");
+            names.push(format!("{name}{domain}"));
+        }
+        let mut names = names.iter().filter_map(|name| Name::from_ascii(name).ok());
+        let is_found = names.any(|name| matches!(self.answer(&name, RecordType::A, 0), Answer::Found { .. }));
+        // No response depends on them.
+        self.lookups.borrow_mut().clear();
+        is_found
+    }
+
     /// Resolves a name in the domain. `labels` are those before the domain.
     fn in_domain(&self, labels: &[&str]) -> Option<Resolution<'_>> {
         match labels {

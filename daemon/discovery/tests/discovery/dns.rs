@@ -166,12 +166,18 @@ struct Resolver {
     address: SocketAddr,
     resolv_conf: tempfile::NamedTempFile,
     services: watch::Sender<Services>,
+    /// Where it forwards nothing.
+    closed: SocketAddr,
+    denials: std::sync::mpsc::Receiver<String>,
 }
 
 impl Resolver {
     fn start() -> Self {
         let (address, resolv_conf) = (free_address(), tempfile::NamedTempFile::new().unwrap());
-        let sockets = InheritedSockets::of(UdpSocket::bind(address).unwrap(), TcpListener::bind(address).unwrap());
+        let bind = |address: SocketAddr| (UdpSocket::bind(address).unwrap(), TcpListener::bind(address).unwrap());
+        let (open, closed) = (bind(address), free_address());
+        let sockets = InheritedSockets::of([open, bind(closed)]);
+        let (report, denials) = std::sync::mpsc::channel();
         let subnet = Some("127.0.0.0/24".parse().unwrap());
         let (services, read) = watch::channel(Services { subnet, ..Services::clone(&current(1, 1).services) });
         let servers = dns::NameServers { file: resolv_conf.path().to_owned(), port: address.port() };
@@ -181,8 +187,9 @@ impl Resolver {
             Box::new(move || Some(Arc::new(read.borrow().clone()))),
             Box::new(|_| true),
             servers,
+            Arc::new(move |task, name| report.send(format!("{task} {name}")).unwrap()),
         ));
-        Self { address, resolv_conf, services }
+        Self { address, resolv_conf, services, closed, denials }
     }
 
     fn use_servers(&self, hosts: &[u8]) {
@@ -278,6 +285,24 @@ async fn the_resolver_forwards_other_names_to_the_present_servers_of_the_node() 
     }
     resolver.services.send_modify(|services| services.apps.clear());
     assert_eq!(lookup(&client, "web.drover.internal."), "NXDomain");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn for_an_empty_egress_the_resolver_denies_and_reports_other_names() {
+    let resolver = Resolver::start();
+    resolver.start_server(2, ResponseCode::NoError);
+    resolver.use_servers(&[2]);
+    let client = resolver.client([127, 0, 0, 7]);
+    assert_eq!(lookup(&client, "example.org."), "192.0.2.2");
+    client.connect(resolver.closed).unwrap();
+    // The search of a task continues with `_all.web.drover.internal`.
+    for (name, expect) in [("Example.org.", "NXDomain"), ("_all.web.", "NXDomain"), ("web.drover.internal.", "10.0.0.0")] {
+        assert_eq!(lookup(&client, name), expect);
+    }
+    let mut stream = connect(resolver.closed);
+    write_framed(&mut stream, &question("example.net.").to_vec().unwrap());
+    assert_eq!(summary(&read_framed(&mut stream).unwrap()), "NXDomain");
+    assert_eq!(resolver.denials.try_iter().collect::<Vec<_>>(), ["127.0.0.7 example.org", "127.0.0.1 example.net"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -156,6 +156,7 @@ impl Node {
             apps: BTreeMap::new(),
             fenced: BTreeMap::new(),
             is_partial: false,
+            public_nodes: BTreeSet::new(),
         };
         let mut node = Self { place: switch.machine(number), plan, service: None, wireguard_go: None };
         node.start();
@@ -207,6 +208,7 @@ pub(crate) fn task(address: &str, audience: &str) -> Task {
         is_container: false,
         audiences: [audience.to_owned()].into(),
         ports: Vec::new(),
+        egress: None,
     }
 }
 

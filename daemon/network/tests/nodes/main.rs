@@ -1,6 +1,7 @@
 //! The service with the real programs and the real kernel. These tests need root, so `./check` asks for them by the name of their target.
 
 mod apps;
+mod egress;
 mod lab;
 mod refusals;
 

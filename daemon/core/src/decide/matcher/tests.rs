@@ -45,6 +45,7 @@ fn needs(constraints: Vec<CompiledConstraint>) -> Requirements {
         systemd_min: 252,
         privileges: vec![],
         abilities: Vec::new(),
+        way_out: None,
         store_paths: BTreeSet::new(),
         preferred_agents: BTreeSet::new(),
         data_nodes: None,

@@ -2,7 +2,10 @@
 
 use super::*;
 use crate::leader::placement_preview;
-use crate::model::cluster::network::{ClusterNetwork, NoAddress, NodeNetwork, Subnet};
+use crate::model::cluster::ability::Ability;
+use crate::model::cluster::network::{ClusterNetwork, Egress, NoAddress, NodeNetwork, Subnet};
+use crate::model::tasks::way_out::WayOut;
+use crate::model::volumes::backup::BackupChange;
 use crate::state::Rejection;
 
 fn subnet(text: &str) -> Subnet {
@@ -65,7 +68,7 @@ fn the_first_definition_starts_the_network_and_later_tasks_get_its_names() {
     let mut app = web(&AppId::parse("/web").unwrap());
     app.options.network = Some(ClusterNetwork::default());
     let preview: Vec<_> = placement_preview::for_app(&sim.state, &app, false).into_iter().map(|(_, why)| why).collect();
-    assert_eq!(preview, [vec![], vec![NoMatchReason::Lacks(crate::model::cluster::ability::Ability::ClusterNetwork)]]);
+    assert_eq!(preview, [vec![], vec![NoMatchReason::Lacks(Ability::ClusterNetwork)]]);
 
     run(&mut sim, "/web", 2);
     assert_eq!(sim.state.subnets, [(AgentId::new("a1"), subnet("10.9.0.0/28"))].into());
@@ -77,6 +80,59 @@ fn the_first_definition_starts_the_network_and_later_tasks_get_its_names() {
         let address = task.spec.cluster_address().map(|address| address.to_string());
         assert_eq!(task.spec.env.get("MESOS_CONTAINER_IP"), address.as_deref());
     }
+}
+
+/// Defines an app on the network with this `egress`, and lets the leader act.
+fn run_with_egress(sim: &mut Sim, egress: Egress) {
+    let edit = |app: &mut App| {
+        (app.instances, app.ports) = (2, Vec::new());
+        (app.options.network, app.options.egress) = (Some(ClusterNetwork::default()), Some(egress));
+    };
+    sim.put_by_force(edit);
+    sim.settle();
+}
+
+fn egress_of_tasks(sim: &Sim) -> Vec<Option<Egress>> {
+    sim.state.tasks.values().map(|task| task.spec.options.egress.clone()).collect()
+}
+
+#[test]
+fn a_task_with_egress_waits_for_an_agent_that_limits_it() {
+    let mut sim = cluster(&["a1"]);
+    admit(&mut sim, "a1", |info| _ = info.abilities.remove(Ability::Egress.as_str()));
+    run_with_egress(&mut sim, Egress::default());
+    assert_eq!(reasons_on(&sim, "a1"), [NoMatchReason::Lacks(Ability::Egress)]);
+    join(&mut sim, "a2");
+    sim.settle();
+    assert_eq!((sim.hosts(), egress_of_tasks(&sim)), (vec!["a2"; 2], vec![Some(Egress::default()); 2]));
+
+    let app = &sim.state.apps["/web"].app;
+    let mut open = app.clone();
+    open.options.egress = None;
+    assert!(!app.can_keep_instances(&open), "an instance keeps the rule of its launch");
+}
+
+#[test]
+fn a_sealed_cluster_limits_every_task_and_launches_none_that_it_cannot_limit() {
+    let mut sim = cluster(&["a1"]);
+    assert_eq!(sim.apply(Command::ChangeBackups { change: Box::new(BackupChange::Seal), at: sim.now }).result, Ok(()));
+    sim.put(|app| app.instances = 1);
+    sim.settle();
+    assert_eq!(reasons_on(&sim, "a1"), [NoMatchReason::Seal(WayOut::NodeNetwork)]);
+    run_with_egress(&mut sim, Egress { has_internet: true, ..Egress::default() });
+    run(&mut sim, "/other", 1);
+    assert_eq!(egress_of_tasks(&sim), vec![Some(Egress::default()); 3]);
+
+    // The state does not rely on the leader.
+    let task = sim.state.tasks.values().next().unwrap().clone();
+    let mut spec = Arc::clone(&task.spec);
+    let options = &mut Arc::make_mut(&mut spec).options;
+    (options.network, options.egress) =
+        (Some(ClusterNetwork { address: Some([10, 9, 0, 9].into()), ..Default::default() }), None);
+    let (agent, allocation) = (task.agent.clone(), task.allocation.clone());
+    let launch = Box::new(crate::model::frameworks::framework::Launch { task: TaskId::new("open"), agent, allocation, spec });
+    let result = sim.state.clone().apply(&Command::LaunchTask { launch, at: sim.now }).result;
+    assert_eq!(result, Err(Rejection::Stale("the seal of the cluster".to_owned())));
 }
 
 #[test]

@@ -160,6 +160,8 @@ pub enum Feature {
     Repairs,
     /// The cluster's private network.
     ClusterNetwork,
+    /// `egress`, and clusters that are sealed.
+    Egress,
     /// Apps on that network have addresses of their own.
     AppAddresses,
     /// So have the apps outside that network, once it is in use.
@@ -299,6 +301,7 @@ impl Feature {
             EmptyVolumes | Spreading | AppPriorities => 14,
             BridgeSizes => 13,
             Failovers => 14,
+            Egress => 14,
             PendingJobs => 14,
             Configurations => 14,
             OwnDependencies | NamedDefaults | PathsInFiles => 14,

@@ -7,6 +7,7 @@
 //! Until then no node's network is touched.
 
 mod addresses;
+mod egress;
 mod numbers;
 mod scope;
 mod settings;
@@ -17,6 +18,7 @@ mod tests;
 
 pub use addresses::Addresses;
 pub(crate) use addresses::{Holder, Lost};
+pub use egress::{EGRESS_MAX, Egress, NOT_PUBLIC, is_public};
 pub use numbers::Numbers;
 pub use scope::Scope;
 pub use settings::{NODE_PREFIXES, NetworkSettings, Transport};

@@ -4,7 +4,7 @@
 use crate::model::apps::sidecar::{Mount, Sidecar, StepOf};
 use crate::model::cluster::ability::Ability;
 use crate::model::cluster::feature::Feature;
-use crate::model::cluster::network::ClusterNetwork;
+use crate::model::cluster::network::{ClusterNetwork, Egress};
 use crate::model::cluster::secret::SecretRef;
 use crate::model::ids::{AppId, ContentHash, GroupId, TaskId};
 use crate::model::sparse::unset;
@@ -68,6 +68,9 @@ pub struct TaskOptions {
     /// Set if it is on the cluster network. The network of its container, if it has one, is then the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<ClusterNetwork>,
+    /// What it may reach outside that network. `None`: everything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub egress: Option<Egress>,
     /// Whether it is in its node's network and gets the cluster's resolver. The leader sets it at the launch; a definition never has it.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub has_cluster_names: bool,
@@ -148,6 +151,7 @@ impl TaskOptions {
             has_terminal,
             is_user_optional: _,
             network,
+            egress,
             has_cluster_names,
             routed_ports: _,
             settling: _,
@@ -178,6 +182,7 @@ impl TaskOptions {
             (*has_terminal, Feature::Terminals, Ability::Terminals),
             (network.is_some() || *has_cluster_names, Feature::ClusterNetwork, Ability::ClusterNetwork),
             (write_lease.is_some(), Feature::Failovers, Ability::WriteLeases),
+            (egress.is_some(), Feature::Egress, Ability::Egress),
             (*one_off == Some(OneOffKind::BeforeDeploy), Feature::OneOffs, Ability::OneOffs),
             (*one_off == Some(OneOffKind::Requested), Feature::OneOffs, Ability::Exec),
             (*one_off == Some(OneOffKind::Prefetch), Feature::Prefetches, Ability::Prefetches),

@@ -78,6 +78,9 @@ pub struct Backups {
     pub records: Table<String, BackupRecord>,
     /// Whether the cluster is a copy of one that still runs. It has no schedules, notices, orders of certificates or new backups.
     pub is_rehearsal: bool,
+    /// Whether that copy has a [seal](crate::state::ClusterState::seal).
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub is_sealed: bool,
     /// When a definition, a secret or a token has last changed. It increases with each change, whatever the clock says.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_at: Option<Timestamp>,
@@ -187,6 +190,8 @@ pub enum BackupChange {
     RemoveDestination { kept: Destination },
     /// Makes the cluster a rehearsal, permanently.
     Rehearse,
+    /// Seals the cluster, permanently. It only concerns later launches, so it is part of a restore.
+    Seal,
     /// Sets [`BackupRecord::paused_until`].
     Pause { subject: BackupSubject, until: Timestamp },
 }
@@ -198,6 +203,7 @@ impl BackupChange {
             Self::RemoveDestination { .. } => Feature::RemovedDestinations,
             Self::Record { record, .. } if !record.versions.is_empty() => Feature::DataVersions,
             Self::Pause { .. } => Feature::PromptBackups,
+            Self::Seal => Feature::Egress,
             Self::Record { record, .. } if record.paused_until.or(record.saved_up_to).is_some() => Feature::PromptBackups,
             Self::SetDestination { .. } | Self::Record { .. } | Self::Rehearse => Feature::Backups,
         }
@@ -272,6 +278,7 @@ impl fmt::Display for BackupChange {
             Self::Record { record, .. } => write!(f, "{} has {} backups", record.subject, record.generations.len()),
             Self::RemoveDestination { .. } => f.write_str("backups have no destination any more"),
             Self::Rehearse => f.write_str("the cluster is a rehearsal"),
+            Self::Seal => f.write_str("the cluster is sealed"),
             Self::Pause { subject, until } => write!(f, "the backups of {subject} pause until {until}"),
         }
     }

@@ -50,6 +50,9 @@ pub fn mounted_names(path: &str, task: &TaskId, spec: &TaskSpec, runtime: &str) 
 
 /// Returns why a task cannot be on the cluster network.
 pub(super) fn check(spec: &TaskSpec) -> Option<PropertyError> {
+    if spec.options.egress.is_some() && spec.options.network.is_none() {
+        return Some(PropertyError { property: "egress".into(), why: "it needs the cluster network".into() });
+    }
     let why = match spec.options.network.as_ref()?.address {
         None => "the leader has given it no address",
         Some(_) if spec.is_executor() => "an executor must be in its node's network, where it reaches the agent",

@@ -281,6 +281,7 @@ fn requested_properties(spec: &TaskSpec) -> Vec<(String, PropertyValue)> {
         is_user_optional: _,
         is_disk_enforced: _,
         network: _,
+        egress: _,
         has_cluster_names: _,
         routed_ports: _,
         settling: _,

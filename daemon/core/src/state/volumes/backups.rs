@@ -136,6 +136,7 @@ impl ClusterState {
                 self.backups.records.insert(subject.key(), BackupRecord { paused_until: Some(*until), ..old });
             }
             BackupChange::Rehearse => self.start_rehearsal(events),
+            BackupChange::Seal => self.backups.is_sealed = true,
         }
         Ok(())
     }

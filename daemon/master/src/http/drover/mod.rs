@@ -8,6 +8,7 @@ mod closures;
 mod creators;
 mod deletion;
 pub(crate) mod drains;
+mod egress;
 mod files;
 mod graph;
 mod history;

@@ -2,7 +2,7 @@
 //! node that cannot take it, with all reasons, and every node where it failed lately. They are computed for the request, with
 //! the free resources at the leader's last decision.
 
-use super::{images, network_test, secrets};
+use super::{egress, images, network_test, secrets};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::listing::count;
@@ -193,6 +193,7 @@ pub(crate) fn of_app(
         not_served: Vec::new(),
         warnings: forced_stop(record).into_iter().chain(failovers::warnings(state, app, now)).collect_vec(),
         ends: End::of_app(record).collect_vec(),
+        refused: Vec::new(),
         summary,
     }
 }
@@ -265,13 +266,14 @@ fn one_off_wait(state: &ClusterState, queue: &LaunchQueue, record: &AppRecord, n
     }
 }
 
-/// Adds to the summary how far the pull is that `task` waits for, and whether the key of a secret is missing. Tests the cluster network
-/// if the `parameters` ask for that.
+/// Adds to the summary how far the pull is that `task` waits for, and whether the key of a secret is missing. Adds what `egress` has refused.
+/// Tests the cluster network if the `parameters` ask for that.
 async fn with_progress(api: &Api, mut why: Why, task: Option<TaskId>, parameters: &[(String, String)]) -> Why {
     if let Some(task) = task {
         images::add_progress(api, task.as_str(), &mut why.summary).await;
     }
     secrets::explain_missing_key(api, &mut why);
+    egress::explain(api, &mut why).await;
     if parameters.iter().any(|(name, value)| name == "test" && value == "true") {
         why.warnings.extend(network_test::of_subject(api, &why.subject).await);
     }
@@ -396,6 +398,7 @@ fn of_job(state: &ClusterState, queue: &LaunchQueue, entry: &JobEntry, now: Time
         not_served: Vec::new(),
         warnings: Vec::new(),
         ends: Vec::new(),
+        refused: Vec::new(),
         summary: others.iter().map(|part| part.trim_end_matches('.')).chain([last.as_str()]).collect_vec().join("; "),
     }
 }
@@ -407,8 +410,8 @@ fn continue_chain(state: &ClusterState, failed: &JobName) -> Option<String> {
 /// Why the next run of a job will wait however empty the nodes are.
 fn fits_nowhere(state: &ClusterState, job: &Job) -> Option<String> {
     let is_lasting = |reason: &&NoMatchReason| {
-        use NoMatchReason::{Lacks, Nix, Privilege, Systemd};
-        reason.excludes_node() || matches!(reason, Privilege { .. } | Lacks(_) | Systemd { .. } | Nix)
+        use NoMatchReason::{Lacks, Nix, Privilege, Seal, Systemd};
+        reason.excludes_node() || matches!(reason, Privilege { .. } | Lacks(_) | Seal(_) | Systemd { .. } | Nix)
     };
     let nodes = leader::placement_preview::for_job(state, job);
     let lasting = nodes.iter().map(|(agent, reasons)| {
@@ -489,6 +492,7 @@ pub(super) async fn task(api: &Api, id: &str, parameters: &[(String, String)]) -
             not_served: Vec::new(),
             warnings: Vec::new(),
             ends: Vec::new(),
+            refused: Vec::new(),
             summary,
         })
     });
@@ -666,6 +670,7 @@ fn to_node_reason(reason: &NoMatchReason) -> NodeReason {
         NoMatchReason::Privilege { .. } => "permission",
         NoMatchReason::Lacks(ability) => ability.as_str(),
         NoMatchReason::Network(_) => "cluster-network",
+        NoMatchReason::Seal(_) => "seal",
         NoMatchReason::Nix => "nix",
         NoMatchReason::Tasks { .. } => "tasks",
         NoMatchReason::Quota { .. } => "quota",

@@ -4,6 +4,7 @@ use super::{check_grant, unknown};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
+use crate::http::drover::egress;
 use crate::http::drover::volumes::{self, node_for_restore};
 use crate::http::problem::{ProblemResponse, parse};
 use crate::work::backups::listing::{Listing, is_own};
@@ -123,6 +124,9 @@ async fn plan_and_start(
         );
         warnings.extend(newer_dependencies(&state, &source, generation, request.at));
         warnings.extend(about_target(&state, (owner, *instance), &plan));
+        warnings.extend(
+            (source.owner() != Some(owner) && request.into.is_some()).then(|| egress::about_copy(&state, owner)).flatten(),
+        );
         let host = &node.info.host;
         warnings.extend(
             node.cordon
