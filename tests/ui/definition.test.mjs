@@ -54,7 +54,7 @@ test("a field can parse its own text and keeps everything else", () => {
     healthChecks: [{ protocol: "HTTP", path: "/health", intervalSeconds: 5 }], upgradeStrategy: { minimumHealthCapacity: 0.75, maximumOverCapacity: 0 },
     constraints: [["zone", "GROUP_BY", "3"], ["rack", "UNIQUE"], ["disk", "LIKE", "ssd.*"]], taskKillGracePeriodSeconds: 10, restart: "on-failure:3", highPriority: true,
     resourceLimits: { cpus: "unlimited", mem: 1024 }, notify: ["ops", "mail"], fetch: [{ uri: "https://a.example/x?a=b", extract: false, executable: true, cache: true, destPath: "bin/x=1", sha256: "ab" }],
-    networks: [{ mode: "container", name: "cluster" }], reachableFrom: ["/reports", "role:ml"],
+    networks: [{ mode: "container", name: "cluster" }], reachableFrom: ["/reports", "role:ml"], egress: [],
     routes: [{ host: "a.example", path: "/", port: 8000, https: true, redirect: true }, { host: "b.example", path: "/x", portIndex: 0, https: false, redirect: false, shared: true }],
     rollout: { deadline: "5min", canary: 1, promote: "2min", maxErrors: "5%", rollback: true }, beforeDeploy: { cmd: "shop migrate", timeout: "10min" },
     user: "shop", container: { docker: { image: "shop:1", forcePullImage: true }, volumes: [{ containerPath: "/data", hostPath: "/srv/a", mode: "RO" }] },

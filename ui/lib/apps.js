@@ -2,7 +2,7 @@
 // Functions about apps that several screens use.
 
 import { pathTo, request } from "./api.js";
-import { networkOf } from "./definition.js";
+import { egressText, networkOf } from "./definition.js";
 import { count, list, period, shell } from "./format.js";
 import { status } from "./live.js";
 import { href } from "./router.js";
@@ -52,6 +52,7 @@ export function factsOf(app) {
       ["Mount", hostPath, `${hostPath?.startsWith("/") ? "on its node" : "a volume"}, ${mode === "RW" ? "writable" : "read-only"} as ${containerPath}`]),
     ["Writes", unit?.ReadWritePaths, "on its node"],
     ["Network", isOnCluster && "cluster", reachableFrom.includes("/") ? "reachable from all tasks" : `reachable from ${list([group, ...reachableFrom])}`],
+    ["Egress", app.egress && egressText(app.egress), "outside the cluster network"],
     ...routes.map(({ host, path, port, portIndex = 0, https, redirect, ...options }) =>
       ["Route", `${host}${path}`, `to ${port === undefined ? `$PORT${portIndex}` : `port ${port}`}${!https ? ", only with HTTP" : redirect ? "" : ", without a redirect to HTTPS"}${optionsOf(options)}`]),
     ["DNS name", hasName && `${id.split("/").filter(Boolean).reverse().join(".")}.drover.internal`, "with the default [dns] domain"],

@@ -27,6 +27,9 @@ const NETWORKS = { container: "cluster", "container/bridge": "bridge", host: "ho
 export const networkOf = ({ network, networks, container, image, system }) =>
   network ?? NETWORKS[container?.docker?.network ?? container?.network ?? (networks?.[0] && (networks[0].mode ?? "container"))] ?? (image || system ? "cluster" : "host");
 
+/** What `egress` allows, in words. @param {string[]} egress */
+export const egressText = (egress) => (egress.length ? egress.join(", ") : "nothing");
+
 /** Whether an app has an image or a system. On the cluster network, one without also has a `container`, for its ports. @param {Definition} app */
 export const hasImage = ({ container, image, system }) => Boolean(container?.docker || image || system);
 
@@ -47,7 +50,7 @@ function summaryOf(file) {
 }
 
 /**
- * The fields of a definition by path, such as `env.CACHE`. Missing and empty values are omitted, because they mean the same.
+ * The fields of a definition by path, such as `env.CACHE`. Missing and empty values are omitted, because they mean the same, except in `egress`.
  * @param {Definition} definition @returns {Map<string, any>}
  */
 export function fieldsOf(definition) {
@@ -55,7 +58,7 @@ export function fieldsOf(definition) {
   const add = (/** @type {string} */ path, /** @type {any} */ value) => {
     if (path === "files" && Array.isArray(value)) for (const file of value) fields.set(`files.${file?.path}`, summaryOf(file));
     else if (isObject(value)) for (const [member, inner] of Object.entries(value)) add(path ? `${path}.${member}` : member, inner);
-    else if (value !== null && value !== undefined && !(Array.isArray(value) && !value.length)) fields.set(path, value);
+    else if (value !== null && value !== undefined && !(Array.isArray(value) && !value.length && path !== "egress")) fields.set(path, value);
   };
   add("", definitionOf(definition));
   return fields;

@@ -14,7 +14,7 @@ export const NEW = { name: "", schedule: "", scheduleTimeZone: "", parents: "", 
 /** @param {Api["ChronosJob"]} definition @param {string} [written]  the original schedules, one per line; those of Chronos begin with the next time @returns {Typed} */
 export function typedOf(definition, written) {
   const { name, command, schedule, schedules, scheduleTimeZone = "", parents = [], ...rest } = definition;
-  const kept = Object.entries(rest).filter(([key, value]) => !COUNTED.includes(key) && value !== "" && (value !== false || key === "shell" || key === "backup") && !(Array.isArray(value) && !value.length));
+  const kept = Object.entries(rest).filter(([key, value]) => !COUNTED.includes(key) && value !== "" && (value !== false || key === "shell" || key === "backup") && !(Array.isArray(value) && !value.length && key !== "egress"));
   return { name, command, schedule: written ?? schedules?.join("\n") ?? schedule ?? "", scheduleTimeZone, parents: parents.join(", "), rest: jsonText(Object.fromEntries(kept)) };
 }
 

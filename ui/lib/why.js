@@ -1,8 +1,8 @@
 // @ts-check
-// Why something is not placed: the reasons for each node.
+// Why something is not placed: the reasons for each node. And what `egress` has refused.
 
 import { html, useState } from "./html.js";
-import { Command, Loaded } from "./parts.js";
+import { Command, Loaded, Reasons } from "./parts.js";
 import { count, list } from "./format.js";
 import { status, useLive } from "./live.js";
 import { pathTo } from "./api.js";
@@ -25,6 +25,15 @@ export function sameReasons(waiting) {
 
 /** @typedef {{ app: string, command: string } | { job: string, command: string }} Subject */
 
+/** @param {{ app: string } | { job: string }} of */
+const pathOf = (of) => ("app" in of ? pathTo("/drover/v1/why/apps/{id}", { id: of.app }) : pathTo("/drover/v1/why/jobs/{name}", { name: of.job }));
+
+/** The warnings about what the `egress` of an app or a job has refused. @param {{ app: string } | { job: string }} of */
+export function Refused(of) {
+  const warnings = useLive(pathOf(of), {}, { every: 15_000, concerns: () => false }).data?.warnings ?? [];
+  return html`<${Reasons} warnings=${warnings.filter(({ code }) => code === "egress_refused")} />`;
+}
+
 /** @param {Subject} props */
 export function Why(props) {
   const [isOpen, open] = useState(Object.values(status.value?.agents.states ?? {}).reduce((sum, n) => sum + n, 0) <= FEW);
@@ -34,8 +43,7 @@ export function Why(props) {
 
 /** @param {Subject} props */
 function Nodes({ command, ...of }) {
-  const path = "app" in of ? pathTo("/drover/v1/why/apps/{id}", { id: of.app }) : pathTo("/drover/v1/why/jobs/{name}", { name: of.job });
-  const why = useLive(path, {}, { every: 15_000, concerns: ({ type }) => type === "node-changed" });
+  const why = useLive(pathOf(of), {}, { every: 15_000, concerns: ({ type }) => type === "node-changed" });
   return html`<${Loaded} of=${why}>${(/** @type {Data<typeof why>} */ { waiting, summary }) => {
     const lines = sameReasons(waiting);
     if (!lines.length) return html`<p>${summary}</p>`;

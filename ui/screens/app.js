@@ -24,7 +24,7 @@ import { canEnter, StopTask, Ports } from "../lib/tasks.js";
 import { TaskTerminal } from "../lib/terminal.js";
 import { Tabs } from "../lib/tabs.js";
 import { useTraffic } from "../lib/traffic.js";
-import { Why } from "../lib/why.js";
+import { Refused, Why } from "../lib/why.js";
 import { crumbsOf, factsOf } from "../lib/apps.js";
 import { pathTo } from "../lib/api.js";
 import { backupFacts, contentFacts, Facts, notifyFacts, resourceFacts, standbyFacts, volumeFacts } from "../lib/task-data.js";
@@ -75,6 +75,7 @@ export default function App({ id, query }) {
         ${state === "bad" && Boolean(data.app.progress?.givenUp) && html`<${Button} allowed=${mayWrite(id)} onClick=${open(Restart)}>Start again<//>`}
         ${isDelayed(data) && html`<${Button} allowed=${mayWrite(id)} onClick=${() => endBackoff(id).then(app.reload)}>Try now<//>`}
         ${mayWrite(id) && html`<a class="btn" href=${href("edit", id)}>Edit</a>`}`} />
+      ${definition?.egress && html`<${Refused} app=${id} />`}
       ${data.app.cells.waiting > 0 && html`<${Why} app=${id} command=${`drover why ${id}`} />`}
       ${(data.rollout || data.rolloutStatus) && html`<${RolloutControl} id=${id} status=${data.rolloutStatus} traffic=${traffic} undo=${data.rollout && open(Undo)} />`}
       <${Tabs} label=${id} chosen=${tab} tabs=${Object.entries(TABS).map(([name, { title }]) => ({ name, title, to: href("app", id, { tab: name !== "overview" && name }) }))}>

@@ -305,6 +305,15 @@ const REACHABLE = {
   hint: () => "on the cluster network, besides its own group: /reports",
 };
 
+/** An empty list allows nothing, and a missing one everything. @type {Field} */
+const EGRESS = {
+  id: "egress", member: "egress", label: "Egress",
+  show: ({ egress }) => (egress ? egress.join(" ") || "nothing" : ""),
+  read: (text, app) => set(app, "egress", !text.trim() ? undefined : text.trim() === "nothing" ? [] : parts(text)),
+  fits: ({ egress }) => Array.isArray(egress ?? []),
+  hint: ({ egress }) => `what it reaches outside the cluster network: ${egress ? "" : "now everything; "}nothing, internet, 10.1.2.0/24`,
+};
+
 /** `shop.example.org/api port=8000 https=false`. @type {Field} */
 const ROUTES = {
   id: "routes", member: "routes", label: "Routes", unit: "one per line", isCode: true, rows: 1,
@@ -500,7 +509,7 @@ export const PARTS = [
   ["Limits", "above what is reserved", () => LIMITS],
   ["Program", "", (app) => [IMAGE, commandOf(app), USER, ENVIRONMENT, SECRETS, TEMPLATES]],
   ["Data", "", (app) => [VOLUMES, hasImage(app) ? MOUNTS : WRITES, DOWNLOADS]],
-  ["Network", "", (app) => [APP_NETWORK, REACHABLE, PORTS, HEALTH, ROUTES, ...(HOSTS.show(app) ? [HOSTS] : [])]],
+  ["Network", "", (app) => [APP_NETWORK, REACHABLE, EGRESS, PORTS, HEALTH, ROUTES, ...(HOSTS.show(app) ? [HOSTS] : [])]],
   ["Placement", "", () => [SPREAD, ONLY, AFTER, choice("highPriority", "Priority", { false: "normal", true: "high: placed before other apps" })]],
   ["Updates", "", () => [
     share("minimumHealthCapacity", "Must stay up", (instances, of) => `${number(Math.ceil(instances * of))} of ${number(instances)}`),
@@ -551,7 +560,7 @@ export const PARTS_OF_JOBS = [
     numeric("retryBackoff", "Back-off", "2", { hint: () => "the delay grows by this factor" }), time("retryDelayMax", "Longest delay", "1h if empty"),
   ]],
   ["Failures", "", [NOTIFY, numeric("disableAfter", "Disable after", "5", { hint: () => "failed runs in a row; never if empty" })]],
-  ["Limits", "above what is reserved", LIMITS], ["Data", "", [DOWNLOADS]], ["Network", "", [JOB_NETWORK, REACHABLE]],
+  ["Limits", "above what is reserved", LIMITS], ["Data", "", [DOWNLOADS]], ["Network", "", [JOB_NETWORK, REACHABLE, EGRESS]],
 ];
 
 /** The members of which fields only have these paths. */

@@ -4,7 +4,7 @@
 import { html, useRef, useState } from "../lib/html.js";
 import { Button, Chips, Command, Head, Icon, Loaded, Reasons, Section, State, mayWrite } from "../lib/parts.js";
 import { bytes, clock, count, date, day, list, millis, moment, number, period, shell, span, zoneHere } from "../lib/format.js";
-import { linesOf } from "../lib/definition.js";
+import { egressText, linesOf } from "../lib/definition.js";
 import { problemsOf, useLive } from "../lib/live.js";
 import { markOf, runState, worst } from "../lib/marks.js";
 import { href, withQuery } from "../lib/router.js";
@@ -16,7 +16,7 @@ import { Progress, RepairButton } from "./job-repairs.js";
 import { ChangeLog, useChanges } from "../lib/changes.js";
 import { Log, useLastOutput } from "../lib/log.js";
 import { StopTask } from "../lib/tasks.js";
-import { Why } from "../lib/why.js";
+import { Refused, Why } from "../lib/why.js";
 import { pathTo } from "../lib/api.js";
 import { backupFacts, contentFacts, Facts, notifyFacts, resourceFacts, volumeFacts } from "../lib/task-data.js";
 import { VolumesOf } from "../lib/volumes.js";
@@ -49,6 +49,7 @@ export function Job({ name, query }) {
     // Of finished runs, only the history has the attempts.
     const full = recorded.find((run) => run.id === chosen?.id) ?? chosen;
     return html`<${Headline} job=${job} group=${group} runs=${runs} graph=${graph} />
+      ${definition.data?.egress && html`<${Refused} job=${name} />`}
       ${job.repair && isCurrent(job.repair, runs) && html`<${Progress} repair=${job.repair} group=${group} />`}
       ${graph.edges.length > 0 && html`<${Dependencies} job=${job} graph=${graph} />`}
       ${runs.length > 0 && html`<${RunsChart} job=${job} runs=${runs} chosen=${chosen} />
@@ -302,7 +303,7 @@ function changed(times, zone) {
 /** Members of a definition that have their own line below, or that drover computes. */
 const SAID = new Set(["name", "command", "parents", "schedule", "scheduleTimeZone", "owner", "ownerName", "description", "retries", "cpus", "mem", "disk", "disabled", "shell",
   "successCount", "errorCount", "lastSuccess", "lastError", "errorsSinceLastSuccess", "arguments", "group", "taskKillGracePeriodSeconds", "volumes", "backup", "files", "env",
-  "resourceLimits", "enforceDisk", "gpus", "devices", "fetch", "uris", "notify", "notifyAfter", "ping", "schedules", "runOn", "retryDelayMax", "missedMax", "service"]);
+  "resourceLimits", "enforceDisk", "gpus", "devices", "fetch", "uris", "notify", "notifyAfter", "ping", "schedules", "runOn", "retryDelayMax", "missedMax", "service", "egress"]);
 
 /** The policies in words: label and text. @type {Record<string, [string, (value: any, job: Api["ChronosJob"]) => string]>} */
 const POLICIES = {
@@ -337,6 +338,7 @@ function Definition({ job, answer, children }) {
         <dt>Resources</dt><dd>${cpus} CPUs, ${bytes(mem * 2 ** 20)} of memory, ${bytes(disk * 2 ** 20)} of disk</dd>
         ${grace !== undefined && html`<dt>Stop</dt><dd>SIGKILL ${span(1000 * grace)} after SIGTERM</dd>`}
         <${Facts} facts=${[...volumeFacts(definition), ...backupFacts(definition), ...contentFacts(definition), ...resourceFacts(definition), ...notifyFacts(definition, "a run is late")]} />
+        ${definition.egress && html`<dt>Egress</dt><dd>${egressText(definition.egress)}</dd>`}
         <dt>Runs</dt><dd>${number(job.successCount)} succeeded, ${number(job.errorCount)} failed</dd>
         ${more.map(([key, value]) => (POLICIES[key] ? html`<dt>${POLICIES[key][0]}</dt><dd>${POLICIES[key][1](value, definition)}</dd>`
           : html`<dt><code>${key}</code></dt><dd>${linesOf(value).map((line) => html`<p><code>${line}</code></p>`)}</dd>`))}
