@@ -297,7 +297,7 @@ class NixFiles(unittest.TestCase):
                     self.assertEqual((done.returncode, calls.read_text().splitlines()), (code, expected), done.stderr)
 
     def test_a_mistake_in_the_backups_is_reported_with_its_option(self):
-        unset = {"repository": None, "environmentFile": None, "keyFile": None, "restore": False, "rehearsal": False}
+        unset = {"repository": None, "environmentFile": None, "keyFile": None, "restore": False, "rehearsal": False, "sealed": False}
         good = {"repository": "/mnt/backups", "keyFile": "/run/key"}
         for backups, master, faults, warnings in (
             ({}, {"enable": False}, [], []),
@@ -313,6 +313,7 @@ class NixFiles(unittest.TestCase):
             (good, {"enable": False}, ["repository: is set on a machine without a master"], []),
             (good | {"restore": True}, {"clusterInit": False}, ["restore: is only for the machine with"], []),
             (good | {"rehearsal": True}, {}, ["rehearsal: needs"], []),
+            (good | {"restore": True, "sealed": True}, {}, ["sealed: needs"], []),
             (good | {"repository": "rest:https://shop:sesame@host/"}, {}, [], ["repository: the password in the address"]),
             (good | {"repository": "s3:https://host/shop"}, {}, [], ["environmentFile: is not set"]),
         ):
@@ -347,6 +348,7 @@ class NixFiles(unittest.TestCase):
             ({}, "--authority-file /run/authority", True),
             ({"restore": True}, restore, True),
             ({"restore": True, "rehearsal": True}, f"{restore} --rehearsal", False),
+            ({"restore": True, "rehearsal": True, "sealed": True}, f"{restore} --rehearsal --sealed", False),
         ):
             with self.subTest(more):
                 backups = {"repository": "/mnt/backups", "keyFile": "/run/key", **more}

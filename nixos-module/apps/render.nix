@@ -63,6 +63,7 @@ let
     system = null;
     network = null;
     reachableFrom = [ ];
+    egress = null;
     user = null;
     cpus = null;
     mem = null;
@@ -286,6 +287,9 @@ let
     unit = unitOf declared;
   };
 
+  # An empty list allows nothing, so it is kept.
+  egressOf = declared: withoutNull { inherit (declared) egress; };
+
   propertiesOf = serviceConfig: mapAttrs (_: property) (withoutNull serviceConfig);
 
   # An entry of `init` or `sidecars`. An empty `image` and empty `volumes` are not the defaults.
@@ -336,6 +340,7 @@ let
     })
     # Without the field, drover would give a system its default volume.
     // (if systems.hasSystem app && app.volumes == [ ] then { volumes = [ ]; } else { })
+    // egressOf app
     # An empty list means no ports; null means drover's default.
     // (if app.ports == null then { } else { portDefinitions = map withoutEmpty app.ports; });
 
@@ -367,7 +372,8 @@ let
       }) (attrNames plain);
       env = removeAttrs environment (attrNames plain);
       ping = settingOf job.ping;
-    });
+    })
+    // egressOf job;
 
   convertNotifier =
     name:

@@ -76,6 +76,17 @@ in
     '';
   };
 
+  egress = mkMember (types.listOf types.nonEmptyStr) {
+    example = [
+      "internet"
+      "10.1.2.0/24"
+    ];
+    description = ''
+      What the tasks may connect to outside the cluster network: `"internet"` for public addresses except those of nodes, IPv4 addresses,
+      and networks. An empty list allows nothing, and `null` everything. The tasks must be on the cluster network.
+    '';
+  };
+
   constraints = lib.mkOption {
     type = types.listOf (types.nonEmptyListOf types.str);
     default = [ ];

@@ -26,7 +26,8 @@ in
     ++
       faultIf (backups.restore && !master.clusterInit) "restore"
         "is only for the machine with services.drover.master.clusterInit; the others join the restored cluster"
-    ++ faultIf (backups.rehearsal && !backups.restore) "rehearsal" "needs services.drover.backups.restore";
+    ++ faultIf (backups.rehearsal && !backups.restore) "rehearsal" "needs services.drover.backups.restore"
+    ++ faultIf (backups.sealed && !backups.rehearsal) "sealed" "needs services.drover.backups.rehearsal";
 
   warnings =
     faultIf (matches "[a-z0-9]+:[a-z]+://[^/@]*:[^/@]*@.*") "repository"

@@ -59,6 +59,15 @@ in
         notices, orders no certificates and writes no backups. Its apps do run, with the secrets of the original.
       '';
     };
+
+    sealed = lib.mkOption {
+      type = types.bool;
+      default = false;
+      description = ''
+        Whether no task of that copy reaches anything outside the cluster network, permanently. Tasks that drover cannot limit, such as
+        those in the network of their node, do not start. It needs {option}`services.drover.backups.rehearsal`.
+      '';
+    };
   };
 
   config = lib.mkIf cfg.enable {

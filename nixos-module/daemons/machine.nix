@@ -149,7 +149,7 @@ let
   ++ flag "--env-file" cfg.backups.environmentFile or null
   ++ flag "--key-file" cfg.backups.keyFile;
 
-  restoreArguments = [ "--restore" ] ++ destination ++ optionals isRehearsal [ "--rehearsal" ];
+  restoreArguments = [ "--restore" ] ++ destination ++ optionals isRehearsal [ "--rehearsal" ] ++ optionals (cfg.backups.sealed or false) [ "--sealed" ];
 
   # restic writes temporary files, and a lock into the repository. The client gives the history to the owner of its directory.
   sandboxOfRestore = {

@@ -84,6 +84,7 @@ let
       keyFile = null;
       restore = false;
       rehearsal = false;
+      sealed = false;
     };
   };
 in

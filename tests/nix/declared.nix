@@ -213,10 +213,12 @@ let
         command = "exec report";
         group = "/reports";
         network = "cluster";
+        egress = [ ];
       };
       apps."shop/web" = {
         image = "shop:42";
         reachableFrom = [ "/reports" ];
+        egress = [ ];
         routes = [
           {
             host = "shop.example.org";
