@@ -342,6 +342,16 @@ class NixFiles(unittest.TestCase):
         self.assertEqual(lines[::2], [f"9: backups init /mnt/100% of $HOME --env-file /run/env --key-file /run/key {record}"] * 9)
         self.assertEqual(lines[1::2], ["5", "10", "20", "40", "80", "160", "300", "300"])
 
+    def test_a_volume_file_is_made_before_the_agent_and_mounted_without_the_option(self):
+        plain, units = units_of({}), units_of({"agent": {"volumeFile": "100G"}})
+        self.assertNotIn("droverd-volume-file", plain)
+        self.assertEqual(command_of(plain["droverd-volumes"])[1:], ["node", "volume-file", "--no-start"])
+        making = units["droverd-volume-file"]
+        self.assertEqual(command_of(making)[1:], ["node", "volume-file", "--no-start", "100G"])
+        self.assertIn("Before=droverd-agent.service", making)
+        self.assertNotIn("Condition", making)
+        self.assertIn("X-Restart-Triggers=100G", units["droverd-agent"])
+
     def test_the_first_master_restores_instead_of_creating_a_cluster(self):
         restore = "--restore /mnt/backups --key-file /run/key"
         for more, arguments, sets_destination in (

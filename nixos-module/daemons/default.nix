@@ -9,6 +9,7 @@
 # | `upgrade.nix`             | how `drover nodes upgrade` switches it        |
 # | `backups.nix`             | where backups go, and the return from them    |
 # | `resources.nix`           | devices, and limits for downloads             |
+# | `volume-file.nix`         | reflinks for the volumes                      |
 #
 # These files have the options and their assertions. `machine.nix` turns the values into units and rules of the firewall.
 # This module works without `../apps`, which adds to the defaults of `agent.systems` and `agent.images.enable`.
@@ -60,6 +61,7 @@ in
     ./upgrade.nix
     ./backups.nix
     ./resources.nix
+    ./volume-file.nix
   ];
 
   options.services.drover = {

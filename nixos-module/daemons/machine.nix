@@ -188,6 +188,28 @@ let
     };
   };
 
+  # The volume file. The system's path has the programs, also after the option was removed.
+
+  hasVolumeFile = cfg.agent.enable && cfg.agent.volumeFile != null;
+  mountVolumes = units.service "droverd-volumes" { "/usr/bin/drover" = drover; } // {
+    path = [ "/run/current-system/sw" ];
+  };
+
+  # A unit of its own, so that a switch reports its failure, and the agent still starts with the volumes where they are.
+  makeVolumeFile = mountVolumes // {
+    description = "Make or enlarge the volume file of drover";
+    wantedBy = [
+      "multi-user.target"
+      "droverd-agent.service"
+    ];
+    before = mountVolumes.before ++ [ "droverd-volumes.service" ];
+    unitConfig = { inherit (mountVolumes.unitConfig) RequiresMountsFor StartLimitIntervalSec; };
+    serviceConfig = mountVolumes.serviceConfig // {
+      RemainAfterExit = "yes";
+      ExecStart = "${mountVolumes.serviceConfig.ExecStart} ${cfg.agent.volumeFile}";
+    };
+  };
+
   # Tasks.
 
   # On NixOS, systemd's default PATH contains nothing that a task could use, and each unit has the global environment in its own file.
@@ -275,8 +297,14 @@ in
         "wireguard-go"
       ]
     )
-    ++ optionals ((cfg.agent.enable || cfg.master.enable) && pkgs ? restic) [ pkgs.restic ];
-  kernelModules = optionals hasNetwork [ "wireguard" ];
+    ++ optionals ((cfg.agent.enable || cfg.master.enable) && pkgs ? restic) [ pkgs.restic ]
+    ++ optionals (hasVolumeFile && pkgs ? xfsprogs) [ pkgs.xfsprogs ];
+  kernelModules =
+    optionals hasNetwork [ "wireguard" ]
+    ++ optionals hasVolumeFile [
+      "loop"
+      "xfs"
+    ];
 
   services =
     optionalAttrs cfg.master.enable { droverd-master = daemon "master"; }
@@ -284,7 +312,10 @@ in
       # The agent runs HAProxy to check each configuration before use.
       droverd-agent = daemon "agent" // {
         path = optionals cfg.edge.enable [ cfg.edge.package ];
+        # It is stopped while the volume file is made, and then offers the size of that.
+        restartTriggers = [ configFile ] ++ optionals hasVolumeFile [ cfg.agent.volumeFile ];
       };
+      droverd-volumes = mountVolumes;
       droverd-withdraw = withDroverd "droverd-withdraw";
       "droverd-app-watch@" = withDroverd "droverd-app-watch@";
       # A restart would stop the services that stop with the app, and a switch would wait for the app.
@@ -296,6 +327,7 @@ in
     // optionalAttrs (cfg.master.join != null) { droverd-join-master = join "master"; }
     // optionalAttrs (cfg.agent.join != null) { droverd-join-agent = join "agent"; }
     // optionalAttrs (hasDestination && !isRehearsal) { droverd-backups = setDestination; }
+    // optionalAttrs hasVolumeFile { droverd-volume-file = makeVolumeFile; }
     // optionalAttrs resolvesNames { droverd-resolved = resolved; }
     // optionalAttrs cfg.edge.enable { droverd-haproxy = haproxy; };
 

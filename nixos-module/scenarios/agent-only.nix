@@ -6,6 +6,7 @@
     agent = {
       enable = true;
       images.enable = true;
+      volumeFile = "100G";
       upgrade = {
         trustedKeys = [ "deploy-1:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" ];
         unit = "nixos-upgrade.service";

@@ -27,6 +27,7 @@ in
     enable = false;
     openFirewall = false;
     path = [ ];
+    volumeFile = null;
     resolveNames = config.services.resolved.enable or false;
     systems = (import ../../../nixos-module/systems/declared.nix).grantsOf cfg;
     images.enable = (import ../../../nixos-module/apps/images.nix).declaredBy cfg != [ ] || cfg.agent.systems or systems != [ ];
