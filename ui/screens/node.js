@@ -101,7 +101,7 @@ function ResourcesTable({ node: { resources, used, use: measured, reserved, file
 
 /** @param {{ node: Api["Node"] }} props */
 function Properties({ node }) {
-  const { id, address, subnet, attributes, version, systemd, bootId, enforces, hasReflinks, seenAgoMs, unreachableSince, maintenance } = node;
+  const { id, address, subnet, attributes, version, systemd, bootId, enforces, hasReflinks, needsReflinks, seenAgoMs, unreachableSince, maintenance } = node;
   const place = placeOf(node);
   const rest = Object.entries(attributes);
   return html`<dl class="facts">
@@ -113,7 +113,7 @@ function Properties({ node }) {
     <dt>drover</dt><dd>${version || "unknown"}</dd>
     <dt>systemd</dt><dd>${systemd}</dd>
     <dt>Limits</dt><dd>${enforces?.length ? `the kernel enforces limits for ${enforces.join(", ")}` : html`<span class="warn">the kernel enforces none, so tasks can exceed their resources</span>`}</dd>
-    <dt>Reflinks</dt><dd>${hasReflinks ? "yes, so a copy of a volume shares its blocks" : html`no <span class="dim">(run</span> <code>drover node volume-file SIZE</code> <span class="dim">on the node to get them)</span>`}</dd>
+    <dt>Reflinks</dt><dd>${hasReflinks ? "yes, so a copy of a volume shares its blocks" : html`no${needsReflinks?.length ? html`<span class="warn">, but needed by ${needsReflinks.join(", ")}</span>` : ""} <span class="dim">(run</span> <code>drover node volume-file SIZE</code> <span class="dim">on the node to get them)</span>`}</dd>
     <dt>Id</dt><dd><code>${id}</code></dd>
     <dt>Boot</dt><dd><code>${bootId}</code></dd>
   </dl>`;

@@ -303,7 +303,11 @@ fn table(nodes: &[Node], wide: bool) -> Table {
 }
 
 fn reflinks(node: &Node) -> String {
-    if node.has_reflinks { "yes" } else { "no" }.to_owned()
+    match node.needs_reflinks.as_slice() {
+        _ if node.has_reflinks => "yes".to_owned(),
+        [] => "no".to_owned(),
+        apps => format!("no, but needed by {}", apps.join(", ")),
+    }
 }
 
 fn attributes(node: &Node) -> String {

@@ -23,6 +23,7 @@ mod operator_warnings;
 pub(crate) mod problem_list;
 mod problems;
 mod progress;
+pub(crate) mod reflinks;
 mod reserve_warnings;
 mod roles;
 pub(crate) mod rotation;

@@ -1,6 +1,6 @@
 //! Evaluates the [`Facts`]: a table of checks. Each check is a pure function that returns its findings.
 
-use super::facts::{BRIDGE, Facts, GROUP, Master, Node, PRIVATE};
+use super::facts::{BRIDGE, Facts, GROUP, Master, Node, PRIVATE, Volumes};
 use crate::endpoint::LOOPBACK;
 use crate::exit::Failure;
 use crate::setup::join::{SET_CLOCK, reach_remedy};
@@ -8,6 +8,7 @@ use crate::setup::service::{INSTALL_ON_NIXOS, reset_command};
 use crate::text;
 use drover_api::drover::{Master as Member, MasterRole, Severity, Warning};
 use drover_api::membership_status::MembershipStatus;
+use drover_api::reflinks;
 use drover_pki::directory;
 use drover_pki::{Identity, Role};
 use drover_transport::client::error_chain;
@@ -20,7 +21,7 @@ use std::time::Duration;
 type Check = fn(&Facts) -> Vec<Outcome>;
 
 /// All checks. Those that others depend on come first.
-const CHECKS: [(&str, Check); 19] = [
+const CHECKS: [(&str, Check); 21] = [
     ("systemd", systemd),
     ("cgroups", cgroups),
     ("group", group),
@@ -29,11 +30,13 @@ const CHECKS: [(&str, Check); 19] = [
     ("files", files),
     ("tasks", tasks),
     ("disk", disk),
+    ("volumes", volumes),
     ("name", name),
     ("masters", masters),
     ("clock", clock),
     ("api", api),
     ("daemon", daemon),
+    ("reflinks", needed_reflinks),
     ("secrets", secrets),
     ("journal", journal),
     ("memory", memory),
@@ -271,6 +274,38 @@ fn disk(facts: &Facts) -> Vec<Outcome> {
         free if free < FREE_BYTES.1 => warning(message, remedy),
         _ => ok(message),
     }]
+}
+
+fn volumes(facts: &Facts) -> Vec<Outcome> {
+    let again = "drover node volume-file";
+    let check = |volumes: &Result<Volumes, String>| match volumes {
+        Ok(Volumes::WithReflinks) => ok("have reflinks"),
+        Ok(Volumes::WithoutReflinks) => {
+            let remedy = if facts.is_nixos { "set services.drover.agent.volumeFile" } else { reflinks::COMMAND };
+            (Status::Ok, "have no reflinks, which only a standby and fast copies need".to_owned(), Some(remedy.to_owned()))
+        }
+        Ok(Volumes::Unmounted) => problem("the volume file is not mounted, so the agent does not start", again),
+        Ok(Volumes::Overcommitted(bytes)) => warning(
+            format!(
+                "the volume file lacks {} of its disk, so writes to volumes fail if that disk fills up",
+                text::size(*bytes)
+            ),
+            format!("{again}   # when the disk has that much free"),
+        ),
+        Err(error) => warning(format!("cannot be examined: {error}"), "sudo drover doctor"),
+    };
+    facts.volumes.iter().map(check).collect()
+}
+
+fn needed_reflinks(facts: &Facts) -> Vec<Outcome> {
+    let check = |(node, apps): &(String, Vec<String>)| {
+        let remedy = format!("{}   # on {node}; on NixOS, set services.drover.agent.volumeFile", reflinks::COMMAND);
+        warning(format!("{node} has none, and the copies of the volumes of {} need them", apps.join(", ")), remedy)
+    };
+    match &facts.needs_reflinks {
+        Ok(nodes) => nodes.iter().map(check).collect(),
+        Err(failure) => vec![(Status::Ok, format!("not tested: {}", failure.error), None)],
+    }
 }
 
 fn name(facts: &Facts) -> Vec<Outcome> {

@@ -9,6 +9,8 @@ use crate::setup::service::{Service, UnitState, is_nixos, run, systemctl};
 use drover_api::agent::{JOURNAL_ERROR_FILE, MEMORY_SHORTAGE_FILE};
 use drover_api::drover::{Masters, NetworkTest};
 use drover_api::routes;
+use drover_files::reflinks::has_reflinks;
+use drover_files::volume_file::Layout;
 use drover_pki::directory::{self, host_of};
 use drover_pki::tls::Expect;
 use drover_pki::{Credentials, Identity, Role};
@@ -57,6 +59,10 @@ pub(super) struct Facts {
     pub(super) private: Option<(u32, u32, u32)>,
     /// Free bytes for the data directory.
     pub(super) free_bytes: Option<u64>,
+    /// Where the volumes are; `None` unless the machine is a node.
+    pub(super) volumes: Option<Result<Volumes, String>>,
+    /// Each node without reflinks on which apps need them, with these apps. Only a machine that reaches the API has any.
+    pub(super) needs_reflinks: Result<Vec<(String, Vec<String>)>, Failure>,
     /// Data directory of droverd.
     pub(super) data_dir: PathBuf,
     /// The roles for which this machine has an identity.
@@ -87,6 +93,17 @@ pub(super) struct Node {
     pub(super) unit: Option<UnitState>,
     /// A file of the identity that belongs to another user than the daemon's.
     pub(super) foreign_file: Option<PathBuf>,
+}
+
+/// The file system of the volumes of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Volumes {
+    WithReflinks,
+    WithoutReflinks,
+    /// A volume file that is not mounted.
+    Unmounted,
+    /// A volume file that lacks so many bytes of its disk.
+    Overcommitted(u64),
 }
 
 /// A master that this machine connects to.
@@ -155,6 +172,8 @@ impl Facts {
             nsswitch: std::fs::read_to_string("/etc/nsswitch.conf").ok(),
             private: std::fs::symlink_metadata(PRIVATE).ok().map(|found| (found.mode(), found.uid(), found.gid())),
             free_bytes: free_bytes(data_dir),
+            volumes: is_node.then(|| volumes(&Layout::of(data_dir)).map_err(|error| error.to_string())),
+            needs_reflinks: if members.is_some() { needs_reflinks(context).await } else { Ok(Vec::new()) },
             data_dir: data_dir.to_owned(),
             name,
             masters: probe(data_dir, &nodes, masters, is_required).await,
@@ -191,6 +210,24 @@ fn free_bytes(data_dir: &Path) -> Option<u64> {
     let existing = data_dir.ancestors().find(|dir| dir.exists())?;
     let system = rustix::fs::statvfs(existing).ok()?;
     Some(system.f_bavail * system.f_frsize)
+}
+
+fn volumes(layout: &Layout) -> std::io::Result<Volumes> {
+    if layout.awaits_mount()? {
+        return Ok(Volumes::Unmounted);
+    }
+    let file = layout.is_mounted()?.then(|| std::fs::metadata(&layout.file)).transpose()?;
+    Ok(match file.map_or(0, |file| file.len().saturating_sub(file.blocks() * 512)) {
+        0 if has_reflinks(&layout.volumes)? => Volumes::WithReflinks,
+        0 => Volumes::WithoutReflinks,
+        missing => Volumes::Overcommitted(missing),
+    })
+}
+
+/// Any master's state is recent enough for that, so it also works without a leader.
+async fn needs_reflinks(context: &CommandContext) -> Result<Vec<(String, Vec<String>)>, Failure> {
+    let nodes = context.client.read(routes::ListNodes::at().with("stale", 1)).await?.nodes;
+    Ok(nodes.into_iter().filter(|node| !node.needs_reflinks.is_empty()).map(|node| (node.name, node.needs_reflinks)).collect())
 }
 
 /// The masters, as reported by the API. Without a leader, the state of the master that responds.

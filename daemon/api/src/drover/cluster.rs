@@ -476,6 +476,9 @@ pub struct Node {
     /// Whether its volumes are on a file system with reflinks. Agents of 0.2.0 do not report that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_reflinks: bool,
+    /// If it has none: up to 20 apps that run on it and need them, for a standby, for `keepData`, or because their backup has failed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub needs_reflinks: Vec<String>,
     /// Kernel boot id.
     pub boot_id: String,
     /// Milliseconds since the last contact; `None` if this leader has had none.

@@ -125,6 +125,7 @@ fn to_api(state: &ClusterState, agent: &Agent, seen_ago_ms: Option<u64>, reports
         version: info.version.clone(),
         enforces: info.enforces.iter().cloned().collect_vec(),
         has_reflinks: info.has_reflinks(),
+        needs_reflinks: super::reflinks::needed_on(state, info),
         boot_id: info.boot_id.clone(),
         seen_ago_ms,
         usage: usage.to_use().map(|usage| Use { mem_pressure: None, ..usage }),

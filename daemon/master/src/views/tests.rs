@@ -34,6 +34,7 @@ use std::time::{Duration, Instant};
 mod closed_routes;
 mod ends;
 mod recovery;
+mod reflinks;
 mod spread;
 mod waits;
 

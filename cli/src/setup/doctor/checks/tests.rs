@@ -66,6 +66,8 @@ fn healthy() -> Facts {
         nsswitch: Some("# passwd: files\npasswd:   files systemd\n".to_owned()),
         private: Some((0o040_700, 0, 0)),
         free_bytes: Some(50 << 30),
+        volumes: Some(Ok(Volumes::WithoutReflinks)),
+        needs_reflinks: Ok(Vec::new()),
         data_dir: "/var/lib/droverd".into(),
         nodes: vec![node(Role::Master)],
         name: Some(("n2".to_owned(), Ok(()))),
@@ -98,10 +100,9 @@ fn check(change: impl FnOnce(&mut Facts), status: Status, check: &str, message: 
 fn every_check_reports_on_a_healthy_machine() {
     let found = run_all(&healthy());
     assert!(found.iter().all(|finding| finding.status == Status::Ok), "{found:#?}");
-    for (name, _) in CHECKS
-        .iter()
-        .filter(|(name, _)| !["files", "tasks", "secrets", "journal", "memory", "users", "firewall", "network"].contains(name))
-    {
+    for (name, _) in CHECKS.iter().filter(|(name, _)| {
+        !["files", "tasks", "reflinks", "secrets", "journal", "memory", "users", "firewall", "network"].contains(name)
+    }) {
         assert!(found.iter().any(|finding| finding.check == *name), "{name}");
     }
 }
@@ -123,6 +124,16 @@ fn only_root_may_enter_the_directory_of_dynamic_users() {
     check(agent((0o120_777, 0, 0)), Status::Error, "tasks", "is not a directory", "bind mount");
     assert!(tasks(&Facts { nodes: vec![node(Role::Agent)], ..healthy() }).is_empty());
     assert!(tasks(&Facts { private: Some((0o040_755, 0, 0)), ..healthy() }).is_empty());
+}
+
+#[test]
+fn reflinks_are_only_missed_where_an_app_needs_them() {
+    let needs = vec![("n3".to_owned(), vec!["/shop/db".to_owned()])];
+    check(|facts| facts.needs_reflinks = Ok(needs), Status::Warning, "reflinks", "/shop/db", "volume-file SIZE   # on n3");
+    let with = |volumes| move |facts: &mut Facts| facts.volumes = Some(volumes);
+    check(with(Ok(Volumes::Unmounted)), Status::Error, "volumes", "is not mounted", "drover node volume-file");
+    check(with(Ok(Volumes::Overcommitted(1 << 30))), Status::Warning, "volumes", "lacks 1G", "drover node volume-file");
+    check(with(Err("denied".to_owned())), Status::Warning, "volumes", "denied", "sudo");
 }
 
 #[test]

@@ -174,7 +174,7 @@ fn plan(
     plan.warnings.extend(network_warnings::of(state, &plan.commands));
     plan.warnings.extend(failover_warnings::of(state, &plan.commands));
     plan.warnings.extend(port_warnings::of(state, &plan.commands));
-    plan.warnings.extend(backup_warnings::of(&plan.commands));
+    plan.warnings.extend(backup_warnings::of(state, &plan.commands));
     plan.warnings.extend(notifier_warnings::of(state, &definitions.valid, &plan.commands));
     plan.warnings.extend(request.doubts());
     let response = changes::response(state, definitions, &plan);

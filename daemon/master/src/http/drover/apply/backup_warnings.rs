@@ -1,10 +1,26 @@
 //! Warnings about data of the changed apps and jobs that no backup will have.
 
+use crate::views::reflinks::missed_by_backups;
+use drover_core::model::cluster::reflinks;
 use drover_core::model::tasks::written_paths::WrittenPaths;
-use drover_core::state::Command;
+use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 
-pub(super) fn of(commands: &[Command]) -> Vec<String> {
+pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
+    [of_paths(commands), of_reflinks(state, commands)].concat()
+}
+
+fn of_reflinks(state: &ClusterState, commands: &[Command]) -> Vec<String> {
+    let changes = commands.iter().flat_map(Command::members).flat_map(|command| match command {
+        Command::ChangeApps { changes, .. } => changes.as_slice(),
+        _ => &[],
+    });
+    let apps = changes.filter_map(|change| change.to.as_ref()).map(|app| (&app.id, missed_by_backups(state, app)));
+    let warning = |(id, hosts)| format!("app {id}: its last backup has failed, because {}", reflinks::missing_on(hosts));
+    apps.filter(|(_, hosts)| !hosts.is_empty()).map(warning).collect_vec()
+}
+
+fn of_paths(commands: &[Command]) -> Vec<String> {
     let written = commands.iter().flat_map(Command::members).flat_map(|command| match command {
         Command::ChangeApps { changes, .. } => {
             let apps = changes.iter().filter_map(|change| change.to.as_ref()).filter(|app| !app.backup.is_off);
