@@ -10,7 +10,7 @@ from .host import CACHE, LabError
 from .roots import MIRROR
 
 # Program -> its package in Debian.
-FROM_DEBIAN = {"restic": "restic", "rclone": "rclone", "lego": "lego", "mkfs.xfs": "xfsprogs", "mkpasswd": "whois"}
+FROM_DEBIAN = {"restic": "restic", "rclone": "rclone", "lego": "lego", "mkfs.xfs": "xfsprogs", "xfs_growfs": "xfsprogs", "mkpasswd": "whois"}
 # Program -> its package in conda-forge. Both are linked statically.
 FROM_CONDA_FORGE = {"newest/restic": "restic==0.18.1", "weed": "seaweedfs==4.18"}
 
@@ -78,6 +78,7 @@ def files(has_restic: bool, has_xfs: bool) -> dict[str, Path]:
     found = {"/usr/bin/restic": fetch("restic")} if has_restic else {}
     if has_xfs:
         found["/usr/sbin/mkfs.xfs"] = mkfs = fetch("mkfs.xfs")
+        found["/usr/sbin/xfs_growfs"] = fetch("xfs_growfs")
         found |= {f"/usr/lib/{Path(path).name}": Path(path).resolve() for path in XFS_LIBRARIES.findall(host.run("ldd", str(mkfs)))}
     return found
 

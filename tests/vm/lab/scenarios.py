@@ -19,7 +19,7 @@ cron              (optional) `true`: the machines have Debian's cron
 mail              (optional) `true`: the machines have aiosmtpd, a mail server, and openssl, from Debian's packages
 exporter          (optional) `true`: the machines have Prometheus' node exporter, from Debian's package
 restic            (optional) `true`: the machines have the restic of this machine, from Debian's package. Bare ones always have it
-xfs               (optional) `true`: the machines have its mkfs.xfs
+xfs               (optional) `true`: the machines have its mkfs.xfs and xfs_growfs
 systemd           (optional) `252` or `257`: the scenario runs only on this version. `each`: it tests the behaviour of systemd
                   itself, and runs on each version. By default it runs once, on one of them. `nixos`: it runs only on NixOS-shaped
                   nodes, which have no drover until their `switch_to()`

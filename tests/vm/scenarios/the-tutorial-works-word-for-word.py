@@ -19,6 +19,8 @@ agents[:] = first_machines
 outside.give_disk("/mnt/backups", 256)
 for node in nodes:
     node.give_disk(STORE, 1024)
+    # Containers have no loop devices, so these are machines that need no volume file.
+    node.give_disk(VOLUMES, 1024, is_xfs=True)
     node.share_disk("/mnt/backups", outside)
 start_all()
 offer_two_cpus(nodes)
@@ -112,6 +114,7 @@ with section("A cluster") as for_cluster:
     wait_whole()
     offered = [node["resources"]["cpus"] for node in ask("GET", "/drover/v1/nodes")["nodes"]]
     assert max(offered) <= 2, offered
+    assert all(node["hasReflinks"] for node in ask("GET", "/drover/v1/nodes")["nodes"])
 
 with section("The shop") as for_shop:
     assert_short(for_cluster + for_shop, first_machines, more=4)
