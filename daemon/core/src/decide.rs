@@ -14,6 +14,7 @@ pub mod entrances;
 pub mod every_node;
 pub mod failovers;
 pub mod job_graph;
+pub mod kept_data;
 pub mod liveness;
 pub mod matcher;
 pub mod one_off_steps;

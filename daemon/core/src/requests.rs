@@ -3,6 +3,7 @@
 
 pub mod access;
 pub mod ambiguous_paths;
+pub mod data_rollback;
 pub mod declaration;
 pub mod definition_change;
 pub mod dry_run;

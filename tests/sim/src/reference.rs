@@ -8,6 +8,7 @@ mod before_deploy;
 pub(crate) mod every_node;
 mod frameworks;
 mod groups;
+mod kept_data;
 mod notices;
 mod order;
 mod policies;
@@ -101,6 +102,7 @@ pub(crate) struct Reference {
     pub(crate) steps: Steps,
     pub(crate) notices: Notices,
     pub(crate) volumes: Volumes,
+    kept_data: kept_data::KeptData,
     pub(crate) backups: backups::Backups,
     group_versions: groups::Versions,
     order: order::Order,
@@ -200,6 +202,7 @@ impl Reference {
         policies::backlogs_end_as_stated(command, &state_before, &self.state)?;
         self.notices.committed(command, &state_before);
         self.volumes.committed(command, &state_before, &self.state)?;
+        self.kept_data.committed(command, &state_before, &self.state)?;
         self.backups.committed(command, &state_before, &self.state)?;
         self.group_versions.committed(&state_before, &self.state)?;
         let rest = self.frameworks.rest_of_failed_groups(&self.state, &applied.events)?;
@@ -580,6 +583,7 @@ pub(crate) fn every_queued_launch_has_reasons(
             |command: &Command| matches!(command, Command::ResizeTask { task, .. } if is_instance(id, task.as_str()));
         let is_excused = state.deployments_of(id).next().is_some()
             || decision.commands.iter().any(is_resized)
+            || state.awaits_copy(record)
             || launched.iter().any(|task| is_instance(id, task));
         let is_queued = [LaunchKey::App, LaunchKey::Lost].iter().any(|key| decision.queue.get(&key(id.clone())).is_some());
         if is_lacking && !is_excused && !is_queued {

@@ -96,7 +96,7 @@ pub fn node_of<'a>(state: &'a ClusterState, subject: &BackupSubject) -> Result<&
     }
     let volumes = state.volumes_to_back_up(subject);
     let first = volumes.first().ok_or("it has no volume that its definition names and a task has used")?;
-    if let Some(busy) = volumes.iter().find(|volume| volume.phase.transfer().is_some()) {
+    if let Some(busy) = volumes.iter().find(|volume| volume.phase.changes_directory()) {
         return Err(format!("{busy} {}", busy.phase));
     }
     if let Some(other) = volumes.iter().find(|volume| volume.agent != first.agent) {

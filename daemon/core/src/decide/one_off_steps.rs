@@ -33,7 +33,7 @@ pub(crate) fn decide(state: &ClusterState, record: &AppRecord, clock: Clock<'_>)
     for one in record.one_offs.iter().filter(|one| record.may_launch(one)) {
         let task = one.task.clone();
         match one.kind {
-            OneOffKind::BeforeDeploy if state.former_before_deploy(record).is_some() => {}
+            OneOffKind::BeforeDeploy if state.former_before_deploy(record).is_some() || state.awaits_copy(record) => {}
             OneOffKind::BeforeDeploy => {
                 decided.due.extend(dependency_down(state, &record.app, clock).is_none().then_some(task))
             }

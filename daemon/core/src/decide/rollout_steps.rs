@@ -7,6 +7,7 @@
 use crate::decide::canary_errors::CanaryErrors;
 use crate::decide::change::{self, Edit};
 use crate::decide::deployment_steps::has_come_up;
+use crate::decide::kept_data::{self, Turn};
 use crate::decide::settling::{Settling, is_current};
 use crate::model::apps::app::App;
 use crate::model::apps::deployment::Deployment;
@@ -34,6 +35,8 @@ enum Next {
     /// Its `beforeDeploy` has failed, or that of a dependency.
     Unprepared(Cause),
     TooManyErrors(CanaryErrors),
+    /// Its version has never been ready and has stopped, so code and data return.
+    Return(Cause),
     Wait(Option<Timestamp>),
 }
 
@@ -67,17 +70,25 @@ pub(crate) fn decide(
     new_id: &mut dyn FnMut() -> String,
 ) -> (Option<Command>, Option<Timestamp>) {
     let Some(rollout) = &record.rollout else { return (None, None) };
-    let app = &record.app;
-    let (cause, restore) = match next(state, record, rollout, clock, informed_at, errors) {
+    let (app, policy) = (&record.app, record.policy());
+    let next = match kept_data::turn(state, record, clock, new_id) {
+        Some(Turn::Propose(command)) => return (Some(*command), None),
+        Some(Turn::Wait) => Next::Wait(None),
+        Some(Turn::NotCopied(reason)) => Next::Unprepared(Cause::own(reason, None)),
+        Some(Turn::Return { reason, task }) => Next::Return(Cause::own(reason, task)),
+        None => next(state, record, rollout, clock, informed_at, errors),
+    };
+    let (cause, restore) = match next {
+        Next::Return(cause) => (cause, true),
         Next::Step(step) => return (Some(command(record, step, clock.now)), None),
         Next::Wait(until) => return (None, until),
         Next::Unprepared(cause) => {
             // If that replaces no instance, the definition is restored. Otherwise each scaling would run the command again.
             let stays = |it: Instance<'_>| it.version() <= rollout.healthy || is_current(app, it);
             let is_untouched = !rollout.seats.values().contains(&SeatUse::Updated);
-            (cause, app.rollout.rollback || (is_untouched && state.instances_of_app(&app.id).all(stays)))
+            (cause, policy.rollback || (is_untouched && state.instances_of_app(&app.id).all(stays)))
         }
-        Next::TooManyErrors(errors) => (Cause::own(errors.to_string(), Some(errors.counted.worst)), app.rollout.rollback),
+        Next::TooManyErrors(errors) => (Cause::own(errors.to_string(), Some(errors.counted.worst)), policy.rollback),
         Next::Fail(mut reason) => {
             let last = record.current_failure();
             let mut starting = state.instances_of_app(&app.id).filter(|it| is_current(app, *it) && !it.has_started());
@@ -90,10 +101,12 @@ pub(crate) fn decide(
             } else if state.present_instances(record).new < record.held().map_or(record.wanted(), |held| held.new) {
                 reason = format!("{reason}; no node could run one more");
             }
-            (Cause::own(reason, last.map(|last| last.task)), app.rollout.rollback)
+            (Cause::own(reason, last.map(|last| last.task)), policy.rollback)
         }
     };
-    (Some(fail(state, record, &cause, restore, DeploymentId::new(new_id()), clock.now)), None)
+    let reason = &cause.reason[..cause.reason.floor_char_boundary(REASON_BYTES_MAX)];
+    let first = kept_data::end_trial(record, reason, cause.task.as_ref(), clock.now).filter(|_| restore);
+    (first.or_else(|| Some(fail(state, record, &cause, restore, DeploymentId::new(new_id()), clock.now))), None)
 }
 
 /// Finishes the rollouts that only wait for the step of a held deployment, so that their apps can be changed again. In a
@@ -145,7 +158,9 @@ fn fail(
         Err(error) => (plan(false).ok(), format!("{reason}; it cannot be rolled back: {error}")),
     };
     let reason = reason[..reason.floor_char_boundary(REASON_BYTES_MAX)].replace(char::is_control, " ");
-    let mut commands = Vec::new();
+    let returns = plan.as_ref().is_some_and(|plan| plan.app(&record.app.id).is_some());
+    let data = kept_data::automatic_return(record).filter(|_| returns);
+    let mut commands = Vec::from_iter(data.map(|change| kept_data::command(change, now)));
     for one in &stopped {
         let is_cause = one.app.id == record.app.id;
         let is_restored = plan.as_ref().is_some_and(|plan| plan.app(&one.app.id).is_some());
@@ -157,6 +172,7 @@ fn fail(
             task: task.clone().filter(|_| is_cause),
             restored: version_to_restore(one).filter(|_| is_restored).map(|app| app.version),
             has_waited: (*has_waited || !is_cause) && state.has(Feature::FailureCauses),
+            data: kept_data::outcome(one, is_restored && is_cause),
         };
         commands.push(command(one, RolloutStep::FailRollout { failure: Box::new(failure), kept: kept(state, one, now) }, now));
     }
@@ -178,7 +194,7 @@ fn running_time(record: &AppRecord, rollout: &Rollout) -> Option<Millis> {
         _ if record.one_offs.iter().any(|one| one.kind == OneOffKind::BeforeDeploy && one.state == OneOffState::Running) => {
             None
         }
-        RolloutPhase::Canary | RolloutPhase::Replacing => record.app.rollout.deadline,
+        RolloutPhase::Canary | RolloutPhase::Replacing => record.policy().deadline,
         RolloutPhase::CanaryUp => record.app.rollout.promote,
         RolloutPhase::Failed => None,
     }
@@ -197,7 +213,7 @@ fn next(
     informed_at: Timestamp,
     mut errors: Option<CanaryErrors>,
 ) -> Next {
-    let (app, policy, now) = (&record.app, record.app.rollout, clock.now);
+    let (app, policy, now) = (&record.app, record.policy(), clock.now);
     if !state.equal_instances(record).is_empty() && !state.deployments_of(&app.id).any(|it| it.is_waiting(&app.id)) {
         return Next::Step(RolloutStep::KeepEqual);
     }
@@ -312,7 +328,9 @@ fn kept(state: &ClusterState, record: &AppRecord, now: Timestamp) -> Held {
             let count = record.healthy_count().min(record.app.instances);
             match (state.present_instances(record).old + state.lost_seats(record)).min(count) {
                 // If a secret keeps the definition from being restored, at least its instances return.
-                _ if up == 0 && record.app.rollout.rollback && record.fallback().is_some() => Held { new: 0, old: count },
+                _ if up == 0 && record.policy().rollback && record.fallback().is_some() && !record.is_ending_trial() => {
+                    Held { new: 0, old: count }
+                }
                 0 => Held { new: record.app.instances, old: 0 },
                 old => Held { new: up.max(count - old), old },
             }

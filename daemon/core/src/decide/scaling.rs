@@ -230,6 +230,7 @@ impl<'a> Planner<'a, '_> {
                 }
             }
         }
+        let awaits_copy = state.instance_awaits_copy(record);
         match held {
             // Which instances are old is known after these commands.
             _ if !fates.is_empty() => plan.groups.push(Group { fates, ..Group::default() }),
@@ -243,7 +244,7 @@ impl<'a> Planner<'a, '_> {
             _ if app.every_node => self.plan_every_node(&mut plan),
             None => {
                 let (count, launchable) = (record.wanted(), record.launchable());
-                let wanted = Wanted { count, launchable, failures: record.failures, may_launch: true };
+                let wanted = Wanted { count, launchable, failures: record.failures, may_launch: !awaits_copy };
                 self.plan_group(&mut plan, Instances::of(state, app, self.clock), Group::default(), &wanted);
             }
             Some(held) => {
@@ -252,7 +253,7 @@ impl<'a> Planner<'a, '_> {
                     count: held.new,
                     launchable: record.launchable(),
                     failures: record.failures,
-                    may_launch: !launches_old,
+                    may_launch: !launches_old && !awaits_copy,
                 };
                 let old =
                     Wanted { count: held.old, launchable: held.old, failures: record.old_failures(), may_launch: launches_old };

@@ -18,6 +18,8 @@ pub enum Need {
     Copy,
     /// The nodes read the backups.
     ReadBackups,
+    /// The nodes copy the volumes for a rollout.
+    Keep,
     /// The leader proposes this change, which ends the transfer.
     End(Box<VolumeChange>),
 }
@@ -62,6 +64,7 @@ pub fn need(state: &ClusterState, id: &str, is_being_written: &dyn Fn(&VolumeId)
     }
     let phase = &state.volumes_in_transfer(id).next()?.phase;
     match (phase.source()?, phase) {
+        _ if phase.keeping().is_some() => Some(Need::Keep),
         (Source::Node, _) => Some(Need::Copy),
         (Source::Archive, _) => None,
         (Source::Backup(_), Phase::Finishing(_)) => {
@@ -96,6 +99,7 @@ fn obstacle(state: &ClusterState, volume: &Volume, is_being_written: &dyn Fn(&Vo
             None => Some(format!("{host} was removed")),
             Some(agent) => (!agent.tasks_count_as_running()).then(|| format!("{host} became unreachable")),
         });
+    let lost = lost.or_else(|| (!state.is_transfer_wanted(volume)).then(|| "its rollout has changed".to_owned()));
     let is_abandoned = source == Source::Archive && !is_being_written(&transfer.copy_of(&volume.id));
     lost.or_else(|| is_abandoned.then(|| "the upload was interrupted, or the leader has changed".to_owned()))
 }

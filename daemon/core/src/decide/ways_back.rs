@@ -1,6 +1,6 @@
 //! How an app returns from a version that does not come up, and what it finds then. Called by the views and the HTTP handlers.
 //!
-//! A rollback restores a definition and no data. Every way back warns of that with the same sentence, [`NEWER_DATA`].
+//! A rollback restores a definition and no data, unless that was [kept](crate::model::volumes::kept_data). Every other way back warns of that with the same sentence, [`NEWER_DATA`].
 
 use crate::decide::alarms;
 use crate::decide::settling::Settling;
@@ -16,6 +16,10 @@ use itertools::Itertools;
 /// The warning about the rollback of an app that has data.
 pub const NEWER_DATA: &str =
     "a rollback restores the definition, not the data: the old code gets whatever a newer version has written or migrated";
+
+/// The same warning if the data from before the failed version is kept.
+const KEPT_DATA: &str = "without --with-data a rollback restores the definition, not the data that keepData has kept: the old code gets \
+                         whatever a newer version has written or migrated";
 
 /// Most apps that a warning names.
 const NAMED_MAX: usize = 5;
@@ -54,6 +58,7 @@ pub fn way_back(state: &ClusterState, record: &AppRecord) -> Option<WayBack> {
     let are_previous = replaced.iter().all(|secret| age(secret) == Some(1));
     let secrets = replaced.iter().filter(|_| are_previous).map(|secret| secret.name.clone()).sorted().dedup().collect_vec();
     let warning = version.and_then(|version| newer_data_since(record, version));
+    let warning = warning.map(|plain| if record.guard().is_some_and(|guard| guard.set.is_some()) { KEPT_DATA } else { plain });
     (version.is_some() || !secrets.is_empty()).then_some(WayBack { version, warning, secrets })
 }
 
@@ -71,7 +76,9 @@ pub fn newer_data_after(state: &ClusterState, to: &App) -> Option<&'static str> 
 /// The warning in a notice of a rollback.
 pub fn newer_data_in(state: &ClusterState, notice: &Notice) -> Option<&'static str> {
     let (Subject::App(id), Cause::RolledBack) = (&notice.subject, notice.cause) else { return None };
-    let record = state.apps.get(id)?;
+    // The command that has returned the data has superseded what it replaced.
+    let has_returned = state.copies.superseded.values().any(|copy| copy.created_at == notice.at);
+    let record = state.apps.get(id).filter(|_| !has_returned)?;
     let undone = record.versions.keys().copied().take_while(|version| *version < notice.at).last();
     newer_data_since(record, undone.unwrap_or(notice.at))
 }

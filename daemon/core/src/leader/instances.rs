@@ -6,8 +6,8 @@ use super::capacities::AgentCapacities;
 use super::drains::{place, place_replacement, place_replacements};
 use super::launch::LaunchKey;
 use super::placement::reasons_against;
-use crate::decide::prefetches;
 use crate::decide::scaling::{Fate, Group, Plan, Replacement};
+use crate::decide::{kept_data, prefetches};
 use crate::model::frameworks::framework::Launch;
 use crate::model::frameworks::quota::unreserved_part;
 use crate::model::ids::{AgentId, AppId, TaskId};
@@ -71,6 +71,11 @@ impl Scheduler {
                             take_one(unhealthy.get_or_insert_with(|| group.budget.unhealthy_max(self.unplaced(&app))))
                         }
                     };
+                    // The transfer stops the instance, when most of its data is copied.
+                    if is_due && fate == Fate::Replace(Replacement::InPlace) && state.stops_for_copy(&state.apps[&app]) {
+                        commands.extend(kept_data::start(state, &state.apps[&app], now, new_id));
+                        continue;
+                    }
                     if is_due && matches!(fate, Fate::Replace(_)) {
                         group.budget.record_kill();
                     }

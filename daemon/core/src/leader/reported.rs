@@ -303,6 +303,7 @@ mod tests {
                 unkept_paths: Some(long().into()),
                 start_notes: (0..100).map(|n| format!("{n}{}", long())).collect(),
                 is_stop_forced: false,
+                was_ready: false,
                 closed_ports: (0..=u16::MAX).collect(),
                 is_settling: true,
             },

@@ -256,6 +256,7 @@ impl Session {
                     if !state.has(Feature::PortChecks) {
                         status.health.closed_ports.clear();
                     }
+                    status.health.was_ready &= state.has(Feature::KeptData);
                     status.health.is_settling &= state.has(Feature::ConfirmedSettling);
                     if !state.has(Feature::Executors) {
                         status.update = None;

@@ -41,6 +41,7 @@ mod finished;
 mod frameworks;
 mod health;
 mod holds;
+mod kept_data;
 mod losses;
 mod maintenance;
 mod network;

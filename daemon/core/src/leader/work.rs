@@ -13,6 +13,7 @@ use super::certificate_orders::{self, Hosts, Planner};
 use super::edges::Edges;
 use super::standbys::{self, Fetch};
 use crate::decide::backup_queue::{Request, Turns, Wait};
+use crate::decide::kept_data;
 use crate::decide::transfers::{self, Need};
 use crate::model::cluster::agent::Agent;
 use crate::model::cluster::certificate::AcmeSettings;
@@ -38,6 +39,8 @@ pub enum Work {
     Round(StandbyId),
     /// Let the node of a standby fetch the image or the programs of its instance, and keep them there.
     FetchForStandby(Fetch),
+    /// Make the copies of the transfer with this id, which a rollout waits for.
+    Keep(String),
     /// Have an agent delete a discarded directory.
     DeleteDirectory(VolumeId),
     /// Make, check or delete backups.
@@ -134,10 +137,12 @@ impl Wanted {
             match transfers::need(state, id, seen.is_being_written) {
                 Some(Need::Copy) => _ = self.work.insert(Work::Move(id.clone())),
                 Some(Need::ReadBackups) => _ = self.work.insert(Work::Restore(id.clone())),
+                Some(Need::Keep) => _ = self.work.insert(Work::Keep(id.clone())),
                 Some(Need::End(change)) => self.commands.push(Command::ChangeVolumes { change, at: now }),
                 None => {}
             }
         }
+        self.commands.extend(kept_data::expirations(state, now));
         let deletable = state.discarded.values().filter(|volume| state.agents.get(&volume.agent).is_some_and(Agent::is_up));
         self.work.extend(deletable.map(|volume| Work::DeleteDirectory(volume.id.clone())));
     }

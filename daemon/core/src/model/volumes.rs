@@ -2,6 +2,7 @@
 
 pub mod backup;
 mod backup_subject;
+pub mod kept_data;
 pub mod restore;
 pub mod standby;
 pub mod volume;

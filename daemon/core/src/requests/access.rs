@@ -34,6 +34,7 @@ use crate::model::ids::{AppId, GroupId, JobName, Role, SecretName, VolumeId};
 use crate::model::jobs::job::Job;
 use crate::model::tasks::task::Workload;
 use crate::model::tasks::task_options::TaskOptions;
+use crate::model::volumes::kept_data::{KeepChange, OFF};
 use crate::model::volumes::volume::{Volume, VolumeOwner};
 use crate::model::volumes::volume_change::VolumeChange;
 use crate::requests::host_consent;
@@ -302,7 +303,14 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
             let redefined = with_secrets.filter(|app| state.apps.get(&app.id).is_none_or(|now| !now.app.same_config(app)));
             let objects =
                 apps.into_iter().map(Object::App).chain(roles).chain(borrowing.map(|app| Object::Neighbours(&app.id)));
-            objects.chain(notifying).chain(redefined.flat_map(|app| secrets(&app.options))).collect_vec()
+            // The copy freezes the dependencies, and fills their disks.
+            let migrating = changes.iter().filter_map(|change| {
+                change.to.as_ref().filter(|app| {
+                    app.rollout.keep_data.is_some_and(|period| period != OFF) && state.before_deploy_of(change).is_some()
+                })
+            });
+            let copied = migrating.flat_map(|app| state.covered_volumes(app)).map(Object::of_volume);
+            objects.chain(copied).chain(notifying).chain(redefined.flat_map(|app| secrets(&app.options))).collect_vec()
         }
         Command::ChangeGroups { changes, .. } => changes.keys().map(Object::Group).collect_vec(),
         // They only stay if a definition in the same list names them.
@@ -333,6 +341,10 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
                     volumes.iter().map(of).collect_vec()
                 }
                 VolumeChange::StartFirstImport { volume, .. } => imported(volume),
+                VolumeChange::Keep(KeepChange::ReturnData { app, set, is_automatic: false, .. }) => {
+                    let copies = state.usable_set(app, set).into_iter().flat_map(|set| set.copies);
+                    copies.flat_map(imported).chain([Object::App(app)]).collect_vec()
+                }
                 VolumeChange::Abort { transfer, .. } => {
                     state.volumes_in_transfer(transfer).map(Object::of_volume).collect_vec()
                 }
@@ -341,6 +353,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
                 | VolumeChange::ChangeStandby { .. }
                 | VolumeChange::EndLeases { .. }
                 | VolumeChange::ConfirmDeletion { .. }
+                | VolumeChange::Keep(_)
                 | VolumeChange::StopTasks { .. }
                 | VolumeChange::Switch { .. } => {
                     vec![Object::Cluster]

@@ -139,6 +139,8 @@ impl DryRun {
         let at = self.now.time;
         for &app in apps {
             self.apply(&Command::ResetFailures { app: app.clone(), at });
+            // Nothing would make the copy that it waits for.
+            self.state.apps.get_mut(app).into_iter().flat_map(|record| &mut record.rollout).for_each(|it| it.guard = None);
         }
         loop {
             let queue = self.schedule(apps)?;

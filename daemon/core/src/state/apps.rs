@@ -1,6 +1,7 @@
 //! Commands about apps and their deployments.
 
 pub(super) mod app_addresses;
+pub(super) mod data_guards;
 pub(super) mod ends;
 pub(super) mod every_node;
 pub(super) mod finished;

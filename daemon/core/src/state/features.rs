@@ -68,11 +68,12 @@ impl Command {
                 VolumeChange::RecordListing { .. } | VolumeChange::RecordNoListing { .. } | VolumeChange::Adopt { .. } => {
                     Feature::VolumeCopies
                 }
+                VolumeChange::Keep(_) => Feature::KeptData,
                 VolumeChange::StartRestore { .. } => Feature::Restores,
                 VolumeChange::StartImport { transfer, .. }
                 | VolumeChange::StartFirstImport { transfer, .. }
                 | VolumeChange::StartMove { transfer, .. }
-                    if transfer.restore.is_some() =>
+                    if transfer.restore.is_some() || transfer.keeping.is_some() =>
                 {
                     Feature::Restores
                 }
@@ -100,6 +101,7 @@ impl Command {
                     used.add_if(app.settling.is_some(), Feature::SettlingTimes);
                     used.add_if(!crate::is_default(&app.rollout), Feature::Rollouts);
                     used.add_if(app.rollout.max_errors.is_some(), Feature::ErrorLimits);
+                    used.add_if(app.rollout.keep_data.is_some(), Feature::KeptData);
                     used.add_if(!app.routes.is_empty(), Feature::Routes);
                     used.add_if(app.routes.iter().any(|route| is_wildcard(&route.host)), Feature::Wildcards);
                     used.add_if(app.routes.iter().any(|route| !crate::is_default(&route.options)), Feature::RouteOptions);
@@ -126,6 +128,9 @@ impl Command {
             Self::ChangeRollout { step: RolloutStep::FailRollout { failure, .. }, .. } if failure.has_waited => {
                 used.add(Feature::FailureCauses);
             }
+            Self::ChangeRollout { step: RolloutStep::FailRollout { failure, .. }, .. } if failure.data.is_some() => {
+                used.add(Feature::KeptData);
+            }
             Self::ChangeRollout { .. } => used.add(Feature::Rollouts),
             Self::PutContents { .. } => used.add(Feature::Files),
             Self::LaunchTask { launch, .. } => add_launch(launch, used),
@@ -143,6 +148,7 @@ impl Command {
                 used.add_if(status.health.unkept_paths.is_some(), Feature::UnkeptPaths);
                 used.add_if(!status.health.start_notes.is_empty() || status.health.is_stop_forced, Feature::Ends);
                 used.add_if(!status.health.closed_ports.is_empty(), Feature::PortChecks);
+                used.add_if(status.health.was_ready, Feature::KeptData);
                 used.add_if(status.health.is_settling, Feature::ConfirmedSettling);
                 used.add_if(status.update.is_some(), Feature::Executors);
                 used.add_if(status.update.as_ref().is_some_and(|update| update.details.is_some()), Feature::WholeStatuses);

@@ -41,12 +41,13 @@ impl ClusterState {
     }
 
     /// Removes an old version of an app: one that was only scaled or restarted, else the oldest. Those that are in use go last,
-    /// and the one that its rollout has pinned stays. Returns whether there was one.
+    /// and those that its rollout has pinned or that have kept data stay. Returns whether there was one.
     pub(super) fn remove_least_useful_version(&mut self, app: &AppId) -> bool {
         let Some(record) = self.apps.get(app).filter(|record| record.versions.len() > 1) else { return false };
         let superseded = if self.version.has(Feature::SupersededVersions) { record.oldest_superseded() } else { None };
         let (pinned, current) = (record.pinned_version().map(|app| app.version), record.app.version);
-        let is_removable = |at: &Timestamp| Some(*at) != pinned && *at != current;
+        let with_data = self.versions_with_data(record);
+        let is_removable = |at: &Timestamp| Some(*at) != pinned && *at != current && !with_data.contains(at);
         let fallback = record.fallback().map(|app| app.version);
         // Instances take their ports and routes from their version, or from the one that has superseded it.
         let tasks = self.tasks_of_app(app).take_while(|_| self.has(Feature::FirmHolds));

@@ -36,6 +36,7 @@ pub use frameworks::quotas::{WEIGHT_DEFAULT, weight_milli};
 pub use replaced::Replaced;
 pub use size_limit::StateSize;
 pub use version::{ClusterVersion, STATE_VERSION, TooNew, check_supported, play_next_release, supported_version};
+pub use volumes::kept_copies::KeptSet;
 pub use volumes::seats::Seats;
 pub use volumes::volume_sites::{Promotable, Restorable, VolumeSite, VolumeWait};
 

@@ -77,6 +77,7 @@ impl ClusterState {
         self.check_needed(launch)?;
         self.check_only_writer(launch)?;
         self.check_volumes(launch)?;
+        self.check_guard(&launch.spec)?;
         let app_role = match &launch.spec.workload {
             Workload::App { app, .. } if self.has(Feature::Quotas) => self.role_of_its_own(app),
             _ => None,
@@ -127,6 +128,7 @@ impl ClusterState {
         }
         self.start_status_updates(&task);
         self.record_one_off(&task, events);
+        self.record_launch_for_guards(&task);
         self.record_seat(&task);
         self.use_prefetches(&task);
         self.record_volumes(&task, at);
@@ -292,6 +294,7 @@ impl ClusterState {
         }
         if !task.spec.options.volumes.is_empty() {
             self.record_volume_use(&status.task, Some(status));
+            self.record_readiness(status);
         }
         let is_restarted = self.record_restarts(status, events.at);
         let Some(task) = self.tasks.get_known_mut(&status.task) else { return Ok(()) };

@@ -3,6 +3,7 @@
 pub(super) mod backups;
 pub(super) mod data_nodes;
 pub(super) mod failovers;
+pub(super) mod kept_copies;
 pub(super) mod moves;
 pub(super) mod seats;
 pub(super) mod standby_listings;

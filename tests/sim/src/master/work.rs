@@ -1,5 +1,5 @@
 //! The runner of a simulated leader. drover decides which work is wanted; the tasks, the nodes' part and the destination are models. It only
-//! runs in clusters with a destination of backups or with standbys. In the others, clients make the steps of moves.
+//! runs in clusters with a destination of backups, with standbys or with kept data. In the others, clients make the steps of moves.
 
 use super::{Proposer, Runner, Task};
 use crate::agent::agent_id;
@@ -16,6 +16,7 @@ use drover_core::model::cluster::rotation::KeyChange;
 use drover_core::model::ids::{AgentId, SecretKeyId};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::model::volumes::backup::{BackupChange, BackupFailure, BackupRecord, BackupSubject, Generation, Keep};
+use drover_core::model::volumes::kept_data::KeepChange;
 use drover_core::model::volumes::standby::StandbyId;
 use drover_core::model::volumes::volume_change::VolumeChange;
 use drover_core::state::{ClusterState, Command};
@@ -148,6 +149,7 @@ impl World {
                 let stop = VolumeChange::StopTasks { transfer: id.clone() };
                 (age >= COPY && may_stop_tasks(state, id) && state.check_volume_change(&stop).is_ok()).then_some(stop)
             }
+            Work::Keep(id) => keep(state, id, at).filter(|_| age >= COPY),
             Work::Restore(id) => self.read_backups(state, id, connected),
             Work::Round(of) => return self.run_round(of, age, state, connected, at),
             Work::DeleteDirectory(id) => {
@@ -264,7 +266,18 @@ impl World {
 }
 
 fn has_runner(state: &ClusterState) -> bool {
-    state.backups.destination.is_some() || !state.standbys.is_empty() || state.apps.values().any(|it| it.app.standby.is_some())
+    state.backups.destination.is_some()
+        || !state.standbys.is_empty()
+        || state.apps.values().any(|it| it.app.standby.is_some())
+        || !state.copies.kept.is_empty()
+        || state.volumes.values().any(|volume| volume.phase.keeping().is_some())
+}
+
+/// The next step of a copy for a rollout. `apply` accepts at most one of them.
+fn keep(state: &ClusterState, id: &str, moment: Timestamp) -> Option<VolumeChange> {
+    let stop = may_stop_tasks(state, id).then(|| VolumeChange::StopTasks { transfer: id.to_owned() });
+    let finish = VolumeChange::Keep(KeepChange::FinishCopy { set: id.to_owned(), moment });
+    stop.into_iter().chain([finish]).find(|change| state.check_volume_change(change).is_ok())
 }
 
 fn reseal(state: &ClusterState, key: &SecretKeyId, at: Timestamp) -> Next {

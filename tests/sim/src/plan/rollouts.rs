@@ -59,12 +59,15 @@ fn random_command(success: u64, rng: &mut Rng) -> Program {
 }
 
 fn random_policy(rng: &mut Rng) -> RolloutPolicy {
+    let deadline = rng.chance(700).then(|| Millis(rng.range(3_000, 25_000)));
     RolloutPolicy {
-        deadline: rng.chance(700).then(|| Millis(rng.range(3_000, 25_000))),
+        deadline,
         canary: rng.pick(&[0, 1, 1, 2]),
         promote: rng.chance(600).then(|| Millis(rng.range(1_000, 10_000))),
         rollback: rng.chance(500),
         max_errors: None,
+        // In half of them. Copies only expire by their number, because an idle cluster must write nothing.
+        keep_data: deadline.filter(|time| time.0.is_multiple_of(2)).map(|_| Millis::from_secs(30 * 86_400)),
     }
 }
 

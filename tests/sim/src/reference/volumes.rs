@@ -5,6 +5,7 @@ use super::Violation;
 use drover_core::model::cluster::agent::Agent;
 use drover_core::model::frameworks::framework::Launch;
 use drover_core::model::ids::{AgentId, TaskId, VolumeId};
+use drover_core::model::volumes::kept_data::KeepChange;
 use drover_core::model::volumes::volume_change::VolumeChange;
 use drover_core::state::{ClusterState, Command};
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,6 +49,12 @@ impl Volumes {
                     self.deleted.insert(volume.stem().to_owned());
                     // A client has asked for that, just before a restore made the volume a copy.
                     self.copies.remove(volume);
+                }
+                VolumeChange::Keep(KeepChange::ReturnData { app, set, .. }) => {
+                    for copy in before.usable_set(app, set).into_iter().flat_map(|set| set.copies) {
+                        let replaced = self.data.values_mut().filter(|(_, id)| id.stem() == copy.id.stem());
+                        replaced.for_each(|data| *data = (copy.agent.clone(), copy.id.clone()));
+                    }
                 }
                 VolumeChange::Switch { transfer } => {
                     for old in before.volumes_in_transfer(transfer).filter(|old| old.phase.is_being_replaced()) {

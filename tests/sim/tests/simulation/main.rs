@@ -5,6 +5,7 @@
 mod failovers;
 mod groups;
 mod in_place;
+mod kept_data;
 mod policies;
 mod rollouts;
 mod seeds;

@@ -10,8 +10,14 @@ use std::collections::BTreeMap;
 /// When the first act starts. Release 0 is up by then.
 const START: Ms = 15_000;
 
-const POLICY: RolloutPolicy =
-    RolloutPolicy { deadline: Some(Millis(20_000)), canary: 1, promote: Some(Millis(3_000)), rollback: true, max_errors: None };
+const POLICY: RolloutPolicy = RolloutPolicy {
+    deadline: Some(Millis(20_000)),
+    canary: 1,
+    promote: Some(Millis(3_000)),
+    rollback: true,
+    max_errors: None,
+    keep_data: None,
+};
 
 /// A rollout, and what must be seen of it.
 struct Act {

@@ -112,6 +112,7 @@ fn an_imported_volume_is_due_like_a_new_one() {
         since: minute(200),
         is_first: false,
         restore: None,
+        keeping: None,
     };
     state.apply(&Command::AdmitAgent { info: test_agent("a").into(), at: minute(0) }).result.unwrap();
     record(&mut state, saved(db(), &[110]));

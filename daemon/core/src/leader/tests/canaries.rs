@@ -6,8 +6,14 @@ use crate::decide::services::EdgeReport;
 use crate::model::apps::rollout::{BasisPoints, Requests, RolloutPolicy, RolloutStep};
 use crate::model::tasks::task::Task;
 
-const DEADLINE: RolloutPolicy =
-    RolloutPolicy { deadline: Some(Millis(30_000)), canary: 0, promote: None, rollback: false, max_errors: None };
+const DEADLINE: RolloutPolicy = RolloutPolicy {
+    deadline: Some(Millis(30_000)),
+    canary: 0,
+    promote: None,
+    rollback: false,
+    max_errors: None,
+    keep_data: None,
+};
 const CANARY: RolloutPolicy = RolloutPolicy { canary: 1, ..DEADLINE };
 
 /// Three instances of the program `v1`.

@@ -11,6 +11,7 @@
 use crate::model::ids::{AppId, DeploymentId, TaskId};
 use crate::model::table::Table;
 use crate::model::time::{Millis, Timestamp};
+use crate::model::volumes::kept_data::{DataGuard, DataOutcome};
 use serde::{Deserialize, Serialize};
 
 /// The start of the reason of an app that has only failed because it has waited for another one. Clients of 0.2.0 look for it.
@@ -30,6 +31,9 @@ pub struct RolloutPolicy {
     /// The rollout fails if its canaries fail more than this share of their requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_errors: Option<BasisPoints>,
+    /// How long [the data from before each new version](crate::model::volumes::kept_data) is kept. Zero: not even by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_data: Option<Millis>,
 }
 
 /// A share in hundredths of a percent.
@@ -82,6 +86,9 @@ pub struct Rollout {
     /// A dependency that was deleted while this rollout has waited for its `beforeDeploy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deleted_dependency: Option<AppId>,
+    /// What it does for the data of its app.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guard: Option<Box<DataGuard>>,
 }
 
 /// What has happened in a seat during a rollout.
@@ -134,6 +141,9 @@ pub struct RolloutFailure {
     /// Whether the app has only failed because it has waited for another app. Read it with [`Self::is_consequence`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_waited: bool,
+    /// What has become of the data from before that version, if it was copied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data: Option<DataOutcome>,
 }
 
 /// A step of a rollout.
@@ -223,9 +233,14 @@ impl RolloutFailure {
 
     /// The reason, and what has become of the app.
     pub fn summary(&self) -> String {
-        match self.restored {
-            Some(version) => format!("{}; rolled back to version {version}", self.reason),
-            None => self.reason.clone(),
-        }
+        let restored = self.restored.map(|version| format!("; rolled back to version {version}")).unwrap_or_default();
+        let data = match self.data {
+            Some(DataOutcome::Returned) => ", with its data",
+            Some(DataOutcome::Kept) => {
+                "; the data has not returned, because that may lose writes: see `drover apps rollback --with-data`"
+            }
+            None => "",
+        };
+        format!("{}{restored}{data}", self.reason)
     }
 }

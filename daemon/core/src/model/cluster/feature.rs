@@ -226,6 +226,8 @@ pub enum Feature {
     FirmHolds,
     /// `rollout.maxErrors`.
     ErrorLimits,
+    /// `rollout.keepData`, its default for systems, and copies that expire.
+    KeptData,
     /// A node fetches what the replacement of an instance needs before that instance stops.
     Prefetches,
     /// Agents report how many containers their bridge takes.
@@ -323,6 +325,7 @@ impl Feature {
             | RuledOutJobs => 13,
             AddressesOfAllApps | RemovedDestinations | DataVersions => 14,
             RuledOutInRepairs => 14,
+            KeptData => 14,
             AppAddresses | Systems | Closures | SecretTemplates => 13,
             Ends | RestartLimits | Reruns => 14,
             Withdrawals | PortChecks | ConfirmedSettling => 14,

@@ -272,6 +272,9 @@ pub struct Health {
     /// In a terminal status: whether processes were killed, because they had not exited in the time that a stop gives them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_stop_forced: bool,
+    /// For an instance with volumes of its own: whether it was ready before this status. The masters may have missed that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_ready: bool,
 }
 
 /// The result of a probe, without a verdict. `None`: it had no response or exit status.

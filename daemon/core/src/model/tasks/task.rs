@@ -192,6 +192,16 @@ pub struct TaskStatus {
     pub is_provisional: bool,
 }
 
+impl TaskStatus {
+    /// Whether it shows that the task with this description has run and passed each of its checks, now or earlier.
+    pub(crate) fn shows_readiness(&self, spec: &TaskSpec) -> bool {
+        let (checks, health) = (&spec.checks, &self.health);
+        let is_ready = checks.readiness.is_none() || health.readiness.as_ref().is_some_and(|it| it.verdict == Verdict::Healthy);
+        let has_passed = health.checks.len() == checks.health.len() && health.has_passed();
+        health.was_ready || (self.state == TaskState::Running && has_passed && is_ready)
+    }
+}
+
 /// The [restarts](crate::model::apps::restarts) of a task by its node, and the exit before the last of them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restarts {

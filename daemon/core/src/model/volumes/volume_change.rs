@@ -2,6 +2,7 @@
 
 use crate::model::ids::{AgentId, TaskId, VolumeId};
 use crate::model::time::Timestamp;
+use crate::model::volumes::kept_data::KeepChange;
 use crate::model::volumes::standby::{Promotion, StandbyId, StandbyStep};
 use crate::model::volumes::volume::{VOLUMES_MAX, Volume};
 use crate::model::volumes::volume_transfer::Transfer;
@@ -31,6 +32,8 @@ pub enum VolumeChange {
     StartFirstImport { volume: Volume, transfer: Transfer },
     /// Starts to restore a volume while its tasks run.
     StartRestore { volume: VolumeId, transfer: Transfer },
+    /// A step of the copies that a rollout keeps.
+    Keep(KeepChange),
     /// Most of a move is copied, or all of a restore: kills the tasks of its volumes.
     StopTasks { transfer: String },
     /// The new directories are complete: they replace the old ones, which a move discards and an import or a restore supersedes.
@@ -59,6 +62,8 @@ pub enum VolumeEvent {
     Moving,
     Stopping,
     Moved,
+    Keeping,
+    Kept,
     Importing,
     Imported,
     Restoring,
@@ -82,6 +87,8 @@ pub enum VolumeConflict {
     NodeLost { volume: String, host: String, is_removed: bool },
     #[error("{volume} {phase}")]
     Busy { volume: String, phase: String },
+    #[error("the drover on {host} is too old for keepData: install the newer one there")]
+    CannotCopy { host: String },
     #[error("{host} is not up")]
     TargetLost { host: String },
     #[error("{volume} is on {host}, which is up")]
@@ -101,6 +108,8 @@ impl VolumeEvent {
             Self::Moving => "moving",
             Self::Stopping => "stopping",
             Self::Moved => "moved",
+            Self::Keeping => "keeping",
+            Self::Kept => "kept",
             Self::Importing => "importing",
             Self::Imported => "imported",
             Self::Restoring => "restoring",
@@ -134,6 +143,7 @@ impl fmt::Display for VolumeChange {
                 let verb = if transfer.restore.is_some() { "restores" } else { "imports" };
                 write!(f, "transfer {} {verb} volume {volume} on {}", transfer.id, transfer.host)
             }
+            Self::Keep(change) => write!(f, "{change}"),
             Self::StopTasks { transfer } => write!(f, "transfer {transfer} stops the tasks of its volumes"),
             Self::Switch { transfer } => write!(f, "transfer {transfer} is complete"),
             Self::Abort { transfer, why } => write!(f, "transfer {transfer} is aborted: {why}"),

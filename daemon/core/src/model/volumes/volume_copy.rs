@@ -1,4 +1,5 @@
-//! Directories with data that no volume has: those that were replaced, and those that the masters did not know. Only an operator deletes one.
+//! Directories with data that no volume has: those that were replaced, and those that the masters did not know. Only an operator deletes one,
+//! unless [`keepData`](super::kept_data) has made it.
 //!
 //! ```text
 //!  an agent lists an unknown directory ─▶ Found ── adopt ──▶ the volume ── import, or adopt another ──▶ Superseded
@@ -8,6 +9,7 @@
 use crate::model::ids::{AgentId, AppId, GroupId, JobName, VolumeId};
 use crate::model::table::Table;
 use crate::model::time::Timestamp;
+use crate::model::volumes::kept_data::KeptCopy;
 use crate::model::volumes::standby::RoundMark;
 use crate::model::volumes::volume::{Volume, VolumeOwner};
 use serde::{Deserialize, Serialize};
@@ -28,6 +30,9 @@ pub struct Copies {
     pub found: Table<VolumeId, Volume>,
     /// Those that an operator has replaced. After a recovery they are also `found`, because the lost masters may have adopted them.
     pub superseded: Table<VolumeId, Volume>,
+    /// The superseded ones that expire.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub kept: Table<VolumeId, KeptCopy>,
     /// The agents that have not listed their directories since a recovery, and whether each has connected.
     pub unlisted: Table<AgentId, bool>,
     /// The volumes whose agents lacked their directories then.
@@ -72,6 +77,7 @@ impl Copies {
 
     pub(crate) fn take(&mut self, id: &VolumeId) -> Option<Volume> {
         self.failed_over.remove(id);
+        self.kept.remove(id);
         self.found.remove(id).or(self.superseded.remove(id)).map(std::sync::Arc::unwrap_or_clone)
     }
 }

@@ -17,6 +17,7 @@
 //! A volume has one writer unless all its writers share it, and only an operator deletes it. A task is never expunged while its volume has a
 //! record. An agent makes a directory only for a volume that no task can have written, and before it records the start of that task.
 
+use super::kept_data::Keeping;
 use super::restore::Restore;
 use crate::model::cluster::agent::AgentInfo;
 use crate::model::ids::{AgentId, VolumeId};
@@ -76,6 +77,9 @@ pub struct Transfer {
     /// has that, and the state shows an import.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Arc<Restore>>,
+    /// Set if the new directory is not for the volume, but [a copy for a rollout](super::kept_data).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keeping: Option<Arc<Keeping>>,
 }
 
 impl Phase {
@@ -94,6 +98,16 @@ impl Phase {
             (None, Self::Importing(_)) => Source::Archive,
             (None, _) => Source::Node,
         })
+    }
+
+    /// The rollout for which the transfer in progress makes a copy.
+    pub fn keeping(&self) -> Option<&Keeping> {
+        self.transfer()?.keeping.as_deref()
+    }
+
+    /// Whether a transfer is in progress that ends with another directory for the volume.
+    pub fn changes_directory(&self) -> bool {
+        self.transfer().is_some_and(|transfer| transfer.keeping.is_none())
     }
 
     /// Whether a transfer is about to give the volume other data. Such a transfer does not need the present directory or its node.
@@ -120,6 +134,9 @@ impl Phase {
 /// Continues "the volume".
 impl fmt::Display for Phase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(keeping) = self.keeping() {
+            return write!(f, "is being copied for a new version of {}", keeping.app);
+        }
         match self.source().zip(self.transfer()) {
             None => f.write_str("is ready"),
             Some((Source::Node, transfer)) => write!(f, "is being moved to {}", transfer.host),
@@ -134,7 +151,7 @@ impl Transfer {
     /// make the names of directories and units long.
     pub fn new(uuid: &str, to: &AgentInfo, since: Timestamp) -> Self {
         let id = uuid.rsplit('-').next().unwrap_or_default().to_owned();
-        Self { id, to: to.id.clone(), host: to.host.clone(), since, is_first: false, restore: None }
+        Self { id, to: to.id.clone(), host: to.host.clone(), since, is_first: false, restore: None, keeping: None }
     }
 
     /// The id of the directory that it writes for a volume.

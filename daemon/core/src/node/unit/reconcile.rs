@@ -661,6 +661,12 @@ impl<'a> TaskInput<'a> {
             health.add_start_note(&unit.status_text);
         }
         health.is_stop_forced = derived.is_stop_forced;
+        let spec = &self.task.spec;
+        // Without checks, the unit may have been ready while no agent was running.
+        let was_active =
+            spec.checks.is_empty() && derived.state != TaskState::Running && unit.is_some_and(|unit| unit.was_active);
+        health.was_ready =
+            spec.instance_number().is_some() && (was_active || last.is_some_and(|last| last.shows_readiness(spec)));
         let has_progress =
             derived.state == TaskState::Staging || (derived.state == TaskState::Starting && self.task.spec.options.has_steps());
         let is_last = |last: &TaskStatus| {

@@ -12,6 +12,7 @@ use crate::model::cluster::feature::Feature;
 use crate::model::ids::AppId;
 use crate::model::tasks::system::STATE_DIRECTORY;
 use crate::model::tasks::written_paths::{SHARED_LABEL, WrittenPaths};
+use crate::requests::data_rollback;
 use crate::state::{AppChange, ClusterState};
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -43,6 +44,7 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
             warnings.push(format!("{id} stops before the other writers of its volume start, and is down until its own turn"));
         }
         warnings.extend(uncounted(state, app));
+        warnings.extend(data_rollback::risk(app));
         warnings.extend(unserved(state, app));
         if let Some(before) = before {
             warnings.extend(

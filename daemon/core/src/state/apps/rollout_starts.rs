@@ -79,6 +79,7 @@ impl ClusterState {
             old_failed_at: Timestamp::default(),
             seats: seats.map(|(seat, used)| (seat.clone(), *used)).collect(),
             deleted_dependency: None,
+            guard: self.guard_for(change).map(Box::new),
         };
         record.rollout = Some(Box::new(rollout));
         let Some(before) = before else { return };

@@ -19,6 +19,7 @@ impl AppRecord {
         let rollout = self.rollout.as_deref()?;
         let (kept, instances) = (rollout.kept, self.app.instances);
         let held = match rollout.paused {
+            _ if self.is_ending_trial() => Held::default(),
             Some(paused) => paused,
             None if rollout.waits || self.preparation().is_some() => kept,
             None => match rollout.phase {
@@ -101,7 +102,7 @@ impl AppRecord {
 
     /// Whether its rollout is held, or may be held or fail later.
     pub(in crate::state) fn may_wait(&self) -> bool {
-        self.rollout.is_some() && (!crate::is_default(&self.app.rollout) || self.held().is_some())
+        self.rollout.is_some() && (!crate::is_default(&self.app.rollout) || self.held().is_some() || self.guard().is_some())
     }
 
     /// The healthy version, if the app has returned to its configuration and no restart of it was requested since, except one that was rolled back.
@@ -295,7 +296,7 @@ impl ClusterState {
             RolloutStep::FailRollout { failure, kept } => {
                 (rollout.phase, rollout.kept, rollout.paused) = (RolloutPhase::Failed, *kept, None);
                 // A secret keeps the definition from being restored, so only its instances return.
-                if record.app.rollout.rollback && kept.new == 0 {
+                if record.policy().rollback && kept.new == 0 {
                     rollout.seats.clear();
                 }
                 (if failure.restored.is_some() { "rolled-back" } else { "failed" }, failure.summary())

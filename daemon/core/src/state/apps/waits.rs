@@ -39,6 +39,7 @@ impl ClusterState {
         let others = || self.dependencies_of(app).flat_map(|path| self.apps.get(path).into_iter().chain(self.apps_below(path)));
         self.transfers().next().is_some()
             && (volumes().any(|volume| !volume.phase.allows_launches())
+                || (self.awaits_copy(record) && self.covered_volumes(app).iter().any(|it| it.phase.transfer().is_some()))
                 || (record.preparation().is_some() && others().any(|other| self.restored_volume_of(&other.app.id).is_some())))
     }
 
@@ -101,6 +102,7 @@ impl ClusterState {
                 task: None,
                 restored: None,
                 has_waited,
+                data: None,
             };
             let step = RolloutStep::FailRollout { failure: Box::new(failure), kept: rollout.kept };
             // It may have failed already.

@@ -83,6 +83,7 @@ fn command(state: &ClusterState, step: &str) -> Command {
         since: at,
         is_first,
         restore: None,
+        keeping: None,
     };
     let change = match step.split(' ').collect::<Vec<_>>()[..] {
         ["up", host] => return Command::AdmitAgent { info: Box::new(test_agent(host)), at },
@@ -354,6 +355,7 @@ fn any_leader_knows_what_a_transfer_needs() {
         let need = match transfers::need(&state, "1", &|_| is_being_written) {
             Some(Need::Copy) => "copy".to_owned(),
             Some(Need::ReadBackups) => "read".to_owned(),
+            Some(Need::Keep) => "keep".to_owned(),
             Some(Need::End(change)) => change.to_string(),
             None => String::new(),
         };

@@ -82,15 +82,19 @@ impl ClusterState {
                 }
                 self.check_start(&volume.id, transfer)
             }
+            VolumeChange::Keep(change) => self.check_keep(change),
             VolumeChange::StopTasks { transfer } => {
                 let may_finish = |volume: &Volume| {
-                    !matches!(volume.phase, Phase::Finishing(_)) && volume.phase.source() != Some(Source::Archive)
+                    !matches!(volume.phase, Phase::Finishing(_))
+                        && volume.phase.source() != Some(Source::Archive)
+                        && volume.phase.keeping().is_none_or(|keeping| keeping.stops && self.is_transfer_wanted(volume))
                 };
                 require(self.volumes_in_transfer(transfer).next().is_some_and(may_finish))
             }
             VolumeChange::Switch { transfer } => {
                 require(self.volumes_in_transfer(transfer).next().is_some())?;
                 self.volumes_in_transfer(transfer).try_for_each(|volume| {
+                    require(volume.phase.changes_directory())?;
                     require(matches!(volume.phase, Phase::Finishing(_)) || volume.phase.source() == Some(Source::Archive))?;
                     volume.phase.transfer().map_or(Ok(()), |transfer| self.check_target(transfer))?;
                     self.check_unused(volume, volume.phase.is_being_replaced())
@@ -155,6 +159,7 @@ impl ClusterState {
                 self.insert_volume(volume.clone());
                 self.set_phase(&volume.id, Phase::Importing(Box::new(transfer.clone())), events);
             }
+            VolumeChange::Keep(change) => self.change_kept(change, events),
             VolumeChange::StopTasks { transfer } => {
                 for id in ids_in(self, transfer) {
                     if let Some(transfer) = self.volumes.get(&id).and_then(|volume| volume.phase.transfer()).cloned() {
@@ -164,6 +169,7 @@ impl ClusterState {
             }
             VolumeChange::Switch { transfer } => ids_in(self, transfer).iter().for_each(|id| self.switch_volume(id, events)),
             VolumeChange::Abort { transfer, why } => {
+                self.record_aborted_copy(transfer, why);
                 ids_in(self, transfer).iter().for_each(|id| self.abort_transfer(id, why, events));
             }
             VolumeChange::ChangeStandby { of, step } => self.change_standby(of, step, events.at),
@@ -180,8 +186,9 @@ impl ClusterState {
     }
 
     /// After a recovery, any transfer may have been completed by the lost masters. Then its new directory is the only one with the data,
-    /// so nothing is discarded. Any volume may also have been written, so none is made again.
+    /// so nothing is discarded. Any volume may also have been written, so none is made again. A kept copy may have returned, so none expires.
     pub(in crate::state) fn forget_transfers(&mut self) {
+        self.copies.kept.clear();
         let new: Vec<Volume> = self.volumes.values().filter(|volume| volume.is_new).cloned().collect_vec();
         new.into_iter().for_each(|volume| self.insert_volume(Volume { is_new: false, ..volume }));
         let in_transfer: Vec<Volume> =
@@ -221,7 +228,7 @@ impl ClusterState {
     }
 
     /// It need not wait for the tasks of the old directory, because they do not write the new one.
-    fn adopt(&mut self, id: &VolumeId, events: &mut EventSink) {
+    pub(super) fn adopt(&mut self, id: &VolumeId, events: &mut EventSink) {
         let Some(mut new) = self.copies.take(id).or_else(|| self.take_volume(id)) else { return };
         if let Some(old) = self.volume_of(&new.owner, new.instance, &new.name).cloned() {
             self.kill_users(&old.id, &format!("its volume {old} is replaced with the copy on {}", new.host), events);
@@ -252,7 +259,7 @@ impl ClusterState {
         }
     }
 
-    fn check_agent_of(&self, volume: &Volume) -> Result<(), VolumeConflict> {
+    pub(super) fn check_agent_of(&self, volume: &Volume) -> Result<(), VolumeConflict> {
         if self.is_agent_up(&volume.agent) {
             return Ok(());
         }
@@ -270,14 +277,15 @@ impl ClusterState {
         if self.is_agent_up(&transfer.to) { Ok(()) } else { Err(VolumeConflict::TargetLost { host: transfer.host.clone() }) }
     }
 
-    fn check_start(&self, volume: &VolumeId, transfer: &Transfer) -> Result<(), VolumeConflict> {
+    pub(super) fn check_start(&self, volume: &VolumeId, transfer: &Transfer) -> Result<(), VolumeConflict> {
         if self.is_id_taken(&transfer.copy_of(volume)) { Err(VolumeConflict::Outdated) } else { self.check_target(transfer) }
     }
 
-    fn set_phase(&mut self, id: &VolumeId, phase: Phase, events: &mut EventSink) {
+    pub(super) fn set_phase(&mut self, id: &VolumeId, phase: Phase, events: &mut EventSink) {
         let Some(volume) = self.take_volume(id) else { return };
         let event = match (&phase, phase.source()) {
             (Phase::Finishing(_), _) => VolumeEvent::Stopping,
+            _ if phase.keeping().is_some() => VolumeEvent::Keeping,
             (_, Some(Source::Node)) => VolumeEvent::Moving,
             (_, Some(Source::Archive)) => VolumeEvent::Importing,
             (_, Some(Source::Backup(_))) => VolumeEvent::Restoring,
@@ -352,6 +360,7 @@ impl ClusterState {
         let Some(volume) = self.volumes.get(id) else { return };
         let Some((copy, is_first)) = copy_of(volume) else { return };
         let what = match volume.phase.source() {
+            _ if volume.phase.keeping().is_some() => "copy for a new version on",
             Some(Source::Backup(_)) => "restore on",
             Some(Source::Archive) => "import on",
             Some(Source::Node) | None => "move to",
@@ -373,12 +382,12 @@ impl ClusterState {
 }
 
 /// The record of the directory that the transfer of a volume writes, and whether that is its first one.
-fn copy_of(volume: &Volume) -> Option<(Volume, bool)> {
+pub(super) fn copy_of(volume: &Volume) -> Option<(Volume, bool)> {
     let transfer = volume.phase.transfer()?;
     let (id, agent, host) = (transfer.copy_of(&volume.id), transfer.to.clone(), transfer.host.clone());
     Some((Volume { id, agent, host, phase: Phase::Ready, ..volume.clone() }, transfer.is_first))
 }
 
-fn report(volume: &Volume, event: VolumeEvent, events: &mut EventSink) {
+pub(super) fn report(volume: &Volume, event: VolumeEvent, events: &mut EventSink) {
     events.push(EventKind::VolumeChanged { volume: Box::new(volume.clone()), event });
 }

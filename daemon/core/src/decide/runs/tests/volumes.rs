@@ -29,8 +29,15 @@ fn launch(cluster: &mut TestCluster) -> bool {
 }
 
 fn stop_for_move(cluster: &mut TestCluster, id: &str) {
-    let transfer =
-        Transfer { id: id.into(), to: AgentId::new("b"), host: "b".into(), since: cluster.now, is_first: false, restore: None };
+    let transfer = Transfer {
+        id: id.into(),
+        to: AgentId::new("b"),
+        host: "b".into(),
+        since: cluster.now,
+        is_first: false,
+        restore: None,
+        keeping: None,
+    };
     for change in [
         VolumeChange::StartMove { volumes: vec![VolumeId::new("v")], transfer },
         VolumeChange::StopTasks { transfer: id.into() },
