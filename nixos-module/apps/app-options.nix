@@ -199,6 +199,13 @@ in
       example = true;
       description = "Whether a failed rollout restores the last healthy version.";
     };
+    keepData = mkMember (types.either types.nonEmptyStr (types.enum [ false ])) {
+      example = "3d";
+      description = ''
+        For how long the data from before each new version is kept, so that a rollback can bring it back. If `null`, a system on a
+        node with reflinks keeps it for three days. `false` turns that off.
+      '';
+    };
   };
 
   everyNode = mkMember types.bool {

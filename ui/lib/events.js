@@ -24,7 +24,7 @@ const MARKS = /** @type {Marks} */ ({
   "slots-skipped": "warn", "version-raised": "ok", "owner-changed": "ok", "framework-subscribed": "ok", "framework-disconnected": "warn", "framework-removed": "off",
 });
 const HEALTH = /** @type {Marks} */ ({ healthy: "ok", failing: "warn", failed: "bad" });
-const VOLUMES = /** @type {Marks} */ ({ moved: "ok", imported: "ok", restored: "ok", adopted: "ok", promoted: "warn", aborted: "warn", deleted: "off", "copy-deleted": "off" });
+const VOLUMES = /** @type {Marks} */ ({ moved: "ok", kept: "ok", imported: "ok", restored: "ok", adopted: "ok", promoted: "warn", aborted: "warn", deleted: "off", "copy-deleted": "off" });
 const RUNS = /** @type {Marks} */ ({ queued: "busy", active: "busy", ending: "busy", finished: "ok", killed: "off", dropped: "off" });
 
 /** Whether an instance of an app has finished, or exited without an error while it was being stopped. Otherwise that has the state `failed`. @param {Pick<Api["Event"], "type" | "state" | "app" | "oneOff">} event */
@@ -84,6 +84,7 @@ const STATE_TEXTS = {
 const VOLUME_TEXTS = {
   moving: "volume move started", stopping: "stops for the switch of a volume", importing: "volume import started", moved: "volume arrived", imported: "volume was imported",
   restoring: "volume restore started", restored: "volume was restored", promoted: "standby was promoted",
+  keeping: "volume is copied for a new version", kept: "copy of a volume is kept",
   aborted: "volume stays", deleted: "volume was deleted", adopted: "volume was adopted", "copy-deleted": "copy of a volume was deleted",
 };
 

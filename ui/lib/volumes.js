@@ -3,7 +3,7 @@
 
 import { html } from "./html.js";
 import { Allocated, More, Section, State } from "./parts.js";
-import { bytes, bytesOf, count, list, percent } from "./format.js";
+import { bytes, bytesOf, count, list, moment, percent } from "./format.js";
 import { LastBackup, setOf, useBackups } from "./backups.js";
 import { useLive } from "./live.js";
 import { markOf } from "./marks.js";
@@ -37,12 +37,12 @@ const STEPS = { copying: "copying while its tasks run", stopping: "stopping its 
 const RESTORE_STEPS = { receiving: "reading the backup", finishing: "switching" };
 
 /** What users call a transfer. @param {Api["VolumeTransfer"]} transfer */
-export const kindOf = ({ source, step }) => (source === "backup" ? "restore" : step === "receiving" ? "import" : "move");
+export const kindOf = ({ source, step }) => (source === "backup" ? "restore" : source === "keep" ? "copy" : step === "receiving" ? "import" : "move");
 
 /** `to n2: copying the rest, 1 of 2 GiB`. @param {Api["VolumeTransfer"]} transfer */
 export function progressOf({ to, source, step, bytes: done = 0, totalBytes }) {
   const amount = step === "stopping" ? "" : totalBytes ? `, ${bytesOf(done, totalBytes)}` : done ? `, ${bytes(done)}` : "";
-  return `to ${to}: ${(source === "backup" && RESTORE_STEPS[step]) || (STEPS[step] ?? step)}${amount}`;
+  return `${source === "keep" ? "for a new version" : `to ${to}`}: ${(source === "backup" && RESTORE_STEPS[step]) || (STEPS[step] ?? step)}${amount}`;
 }
 
 /** Its state in words. The API's `unused` only means that no task mounts it now. @param {Api["Volume"]} volume */
@@ -51,9 +51,10 @@ export const stateOf = ({ state, job, isOrphaned, transfer }) =>
 
 /** What its state does not say. @param {Api["Volume"]} volume */
 export function noteOf(volume) {
-  const { transfer, state, lastError, isOrphaned } = volume;
+  const { transfer, state, lastError, isOrphaned, keptUntil } = volume;
   if (transfer) return progressOf(transfer);
   if (state === "deleting") return "its node still has to remove this copy";
+  if (keptUntil) return `kept for a rollback until ${moment(keptUntil)}`;
   if (isCopy(state)) return state === "found" ? "it may have the newest data" : "kept until you delete it";
   return lastError ?? (shareOf(volume) >= NEARLY_FULL ? `${percent(shareOf(volume))} full` : isOrphaned ? "no definition needs it" : "");
 }

@@ -220,17 +220,32 @@ export function RollBack({ versions, to, ...props }) {
   }, []);
   const { version, changes = [], warnings = [], problem } = found ?? {};
   const when = version && moment(version);
+  const [kept, setKept] = useState(/** @type {Api["DataRollback"] | null} */ (null));
+  const [isWithData, setWithData] = useState(false);
+  const rollbacks = pathTo("/drover/v1/rollbacks/{id}", { id });
+  useEffect(() => {
+    // Only apps with kept copies have a choice, and the response for all others would be an error.
+    const find = async () => {
+      const { volumes = [] } = await request("GET", "/drover/v1/volumes", { query: { copies: true, state: ["superseded"] } });
+      if (!volumes.some((/** @type {Api["Volume"]} */ { keptFor }) => keptFor?.app === id && keptFor.version === version)) return;
+      setKept(await request("POST", rollbacks, { body: { version, force: true, dryRun: true } }));
+    };
+    if (version) find().catch((problem) => setFound({ version, changes, warnings: [...warnings, problem.message] }));
+  }, [version]);
+  const data = isWithData && kept?.data;
   const send = async (/** @type {boolean} */ force) => {
-    const answer = await request("POST", "/drover/v1/apply", { body: { apps: [{ id, version }], force }, ifMatch: props.app.version });
+    const answer = data ? await request("POST", rollbacks, { body: { data: data.id, force } })
+      : await request("POST", "/drover/v1/apply", { body: { apps: [{ id, version }], force }, ifMatch: props.app.version });
     go(withQuery({ version: null }), { replace: true });
     return answer;
   };
   const why = !found ? "Searching for the version" : problem ? problem.message : !version && "There is no older version with a different configuration that has come up";
   return html`<${Change} ...${props} title=${when ? `Roll back to the version of ${when}?` : `Roll back ${id}`} confirm="Roll back" what=${`Rollback to the version of ${when}`} disabled=${why}
-    command=${`drover apps rollback ${id}${to ? ` ${to}` : ""}`} send=${send}>
+    command=${`drover apps rollback ${id}${to ? ` ${to}` : ""}${data ? " --with-data" : ""}`} send=${send}>
     ${why ? html`<p class="dim" role="status">${why}.</p>` : html`<dl class="facts">${changes.map(({ path, before, after }) => html`
       <dt><code>${path}</code></dt><dd>${before === undefined ? "not set" : valueText(before)} → ${after === undefined ? "not set" : valueText(after)}</dd>`)}
       <dt>Instances</dt><dd>${props.app.instances}, unchanged</dd></dl>`}
-    ${warnings.map((text) => html`<p><${State} mark="warn">${text}<//></p>`)}
+    ${kept && html`<p><label><input type="checkbox" checked=${isWithData} onChange=${() => setWithData(!isWithData)} /> Also return to the data that ${list(kept.data.volumes)} had <${Ago} at=${kept.data.at} /></label></p>`}
+    ${(data ? ["All that was written since then is replaced, and only stays as a copy.", ...(kept?.warnings ?? [])] : warnings).map((text) => html`<p><${State} mark="warn">${text}<//></p>`)}
   <//>`;
 }

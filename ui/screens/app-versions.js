@@ -14,7 +14,7 @@ import { RollBack } from "./app-changes.js";
 const VERSIONS_MAX = 8;
 
 /** The fields that the API has as periods of ISO 8601. */
-const PERIODS = /^(rollout\.(deadline|promote)|beforeDeploy\.timeout|notifyAfter)$/;
+const PERIODS = /^(rollout\.(deadline|promote|keepData)|beforeDeploy\.timeout|notifyAfter)$/;
 
 /** The time of a version, as precise as necessary to distinguish the version from others. @param {string} version @param {string[]} all */
 export function labelOf(version, all) {

@@ -432,7 +432,7 @@ const within = (member, field) => ({
   show: (app) => field.show(app[member] ?? {}),
   read: (text, app) => {
     const object = field.read(text, app[member] ?? {});
-    return set(app, member, Object.values(object).some(Boolean) ? object : undefined);
+    return set(app, member, Object.values(object).some(Boolean) || object.keepData === false ? object : undefined);
   },
   fits: (app) => field.fits?.(app[member] ?? {}) ?? true,
   hint: (app, use) => field.hint?.(app[member] ?? {}, use) ?? "",
@@ -444,6 +444,7 @@ const ROLLOUT = [
   time("promote", "Promote after", "such as 2min; if empty, canaries wait for you"),
   { ...time("maxErrors", "Most errors", "such as 5%: it fails if more of the canaries' requests do"), show: (/** @type {Definition} */ { maxErrors }) => String(maxErrors ?? "") },
   choice("rollback", "If it fails", { false: "stop", true: "roll back" }),
+  { ...time("keepData", "Keep data for", "such as 3d: a rollback can then bring back the data from before a new version"), fits: (/** @type {Definition} */ { keepData }) => keepData !== false },
 ].map((field) => within("rollout", field));
 
 const BEFORE_COMMAND = within("beforeDeploy", {

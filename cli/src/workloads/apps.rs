@@ -4,6 +4,7 @@ pub(super) mod rebalance;
 mod rollout;
 mod run;
 mod view;
+mod with_data;
 
 use crate::client::calls::Reply;
 use crate::client::own_code;
@@ -179,11 +180,13 @@ Examples:
     },
     /// Restore an older configuration with the current number of instances
     #[command(after_help = "\
-It restores no data: the old code gets whatever a newer version has written to its volumes, or has migrated in beforeDeploy.
+Without --with-data it restores no data: the old code gets whatever a newer version has written to its volumes, or has migrated in
+beforeDeploy.
 
 Examples:
   drover apps rollback /shop/web                              the previous one
   drover apps rollback web 2026-11-22T10:00:00.000Z           a certain one
+  drover apps rollback /git --with-data                       with its data; prints how old that is, and asks
   drover apps rollback /db 2026-11-22T10 /web 2026-11-21T09   two apps in one deployment")]
     Rollback {
         /// Its id
@@ -193,6 +196,8 @@ Examples:
         /// Further apps, each followed by its version
         #[arg(value_name = "APP VERSION")]
         more: Vec<String>,
+        #[command(flatten)]
+        data: with_data::DataArgs,
         /// Cancel conflicting deployments
         #[arg(long)]
         force: bool,
@@ -245,7 +250,10 @@ pub(crate) async fn run(context: &CommandContext, command: AppsCommand) -> Resul
         }
         AppsCommand::Delete { app, yes, wait } => delete(context, &app, yes, &wait).await,
         AppsCommand::History { app } => history(context, &app).await,
-        AppsCommand::Rollback { app, version, more, force, wait } => {
+        AppsCommand::Rollback { app, version, data, force, wait, .. } if data.with_data => {
+            with_data::rollback(context, &app, version, data, force, &wait).await
+        }
+        AppsCommand::Rollback { app, version, more, force, wait, .. } => {
             rollback(context, &app, version, &more, force, &wait).await
         }
     }

@@ -26,6 +26,7 @@ mod backup;
 mod certificate;
 mod closure;
 mod cluster;
+mod data_rollback;
 mod deletion;
 mod drain;
 mod end;
@@ -86,6 +87,7 @@ pub use cluster::{
     Master, MasterRole, Masters, MostFree, NextRun, Node, NodeRemoval, NodeRole, NodeState, Nodes, RaiseRequest, Resources,
     Room, Status, TaskCounts, Token, TokenRequest, Tokens, UnusedToken,
 };
+pub use data_rollback::{DataRollback, DataRollbackRequest, KeptData};
 pub use deletion::{DeleteRequest, Deletion, StackPart};
 pub use drain::{CordonState, DrainPreview, DrainRequest, DrainedApp, NodeCordon, NodeMaintenance};
 pub use end::{End, failed_unit};
@@ -137,8 +139,8 @@ pub use upgrade::{REBOOTS, Upgrade, UpgradeCancellation, UpgradeRequest, Upgrade
 pub use url::{AppUrl, Urls};
 pub use usage::{Amounts, FileSystem, Pressure, UsageHistory, UsageSeries, Use};
 pub use volume::{
-    ARCHIVE_START_BYTES, CONSISTENCY_HEADER, MoveRequest, OnlyFile, TAR, Volume, VolumeDetail, VolumeState, VolumeTransfer,
-    Volumes,
+    ARCHIVE_START_BYTES, CONSISTENCY_HEADER, KeptFor, MoveRequest, OnlyFile, TAR, Volume, VolumeDetail, VolumeState,
+    VolumeTransfer, Volumes,
 };
 pub use warning::{Severity, Subject, SubjectKind, Warning};
 pub use why::{NodeReason, NodeReasons, NotServed, RefusedTarget, Waiting, Why};

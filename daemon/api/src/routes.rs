@@ -269,6 +269,8 @@ table! {
         ShowApp GET "/drover/v1/apps/{id+}" Read, (id) () => d::AppDetail { query: &[PROGRESS] };
         /// Promotes the canaries of an app, or pauses or resumes its rollout.
         ChangeRollout POST "/drover/v1/rollouts/{id+}" WriteApps, (id) d::RolloutRequest => d::RolloutChanged;
+        /// Returns an app to the data that `rollout.keepData` has kept, and to the version of that data.
+        RollBackData POST "/drover/v1/rollbacks/{id+}" WriteApps, (id) d::DataRollbackRequest => d::DataRollback;
         /// Queues a one-off task: a command that runs once, with the definition of an app.
         QueueOneOff POST "/drover/v1/one-offs/{id+}" Exec, (id) d::OneOffCommand => d::OneOffQueued;
         /// Moves instances to other nodes, so that their apps are spread better.

@@ -30,7 +30,7 @@ bodies! {
     Status Apps AppDetail Nodes Tasks TaskDetail UsageHistory Stopped Jobs JobDetail RunRequest RunStarted ApplyRequest Applied Plan
     DefinedFiles OnlyFile ServiceList ServiceLine EdgeList TargetGroup Timeline JobGraph Upcoming Masters HeldState NodeRemoval RaiseRequest Why
     DrainRequest DrainPreview Images PullRequest ImageOperation Network NetworkTest Certificates Closures ClosureOffer ClosureReceipt
-    Volumes VolumeDetail Promotion MoveRequest RebalanceRequest RebalancePlan RolloutRequest RolloutChanged OneOffCommand OneOffQueued
+    Volumes VolumeDetail Promotion MoveRequest RebalanceRequest RebalancePlan RolloutRequest RolloutChanged DataRollbackRequest DataRollback OneOffCommand OneOffQueued
     Backups BackupDeletion BackupOperations BackupRequest DestinationRequest DestinationSet RestoreRequest
     BackupCheck DestinationRemoved
     RotationRequest RotationStatus RecoveryKeyRequest UnsavedKey

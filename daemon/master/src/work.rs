@@ -4,6 +4,7 @@
 pub(crate) mod acme;
 pub(crate) mod backups;
 pub(crate) mod delivery;
+mod kept_copies;
 pub(crate) mod node_upgrades;
 mod problem_notices;
 pub(crate) mod proposals;

@@ -64,6 +64,7 @@ pub(super) fn page(volume: &Volume, style: Style, now: Timestamp) -> String {
     list.line("Created", text::relative(volume.created_at, now));
     list.line("Written", written(volume, now));
     list.line("Version", version(volume));
+    list.line("Kept for", volume.kept_for.as_ref().map(|it| format!("{} {}", it.app, it.version)).unwrap_or_default());
     list.line("Directory", volume.directory.clone());
     list.line("Id", volume.id.clone());
     format!("{} {}  {}\n{}", style.dot(status_dot(volume)), volume.reference, label(volume), list.render())
@@ -105,6 +106,8 @@ fn label(volume: &Volume) -> String {
     match (&volume.transfer, volume.state) {
         (Some(transfer), VolumeState::Moving) => format!("moving to {}", transfer.to),
         (Some(transfer), _) if transfer.source == "backup" => format!("restoring on {}", transfer.to),
+        (Some(transfer), _) if transfer.source == "keep" => "being copied".to_owned(),
+        (_, VolumeState::Superseded) if let Some(until) = volume.kept_until => format!("kept until {until}"),
         (_, VolumeState::Unused) if volume.is_orphaned => "orphaned".to_owned(),
         (_, VolumeState::Unused) if volume.job.is_some() => "kept for the next run".to_owned(),
         (_, state) => state.label().to_owned(),

@@ -5,6 +5,7 @@ use drover_core::decide::rollout_steps::due_at;
 use drover_core::decide::ways_back::newer_data_since;
 use drover_core::model::apps::one_off::OneOffState;
 use drover_core::model::apps::rollout::RolloutPhase;
+use drover_core::model::volumes::kept_data::DataOutcome;
 use drover_core::state::AppRecord;
 use serde::{Deserialize, Serialize};
 
@@ -101,10 +102,11 @@ impl RolloutStatus {
         }
         if let Some(failure) = &record.failed_rollout {
             let state = if failure.restored.is_some() { "rolled-back" } else { "failed" };
+            let without_data = failure.restored.filter(|_| failure.data != Some(DataOutcome::Returned));
             return Some(Self {
                 failed_version: Some(failure.version.into()),
                 is_consequence: failure.is_consequence(),
-                warning: failure.restored.and_then(|version| newer_data_since(record, version)).map(str::to_owned),
+                warning: without_data.and_then(|version| newer_data_since(record, version)).map(str::to_owned),
                 failed_task: failure.task.as_ref().map(ToString::to_string),
                 ..status(state, format!("version {} has failed: {}", failure.version, failure.summary()))
             });
@@ -141,7 +143,7 @@ impl RolloutStatus {
             (RolloutPhase::CanaryUp, None) => {
                 Some(waiting("canary-up", "its canaries are up, and wait to be promoted", "promote"))
             }
-            _ if record.app.rollout.deadline.is_some() => {
+            _ if record.policy().deadline.is_some() => {
                 Some(status("replacing", format!("its rollout is in progress{deadline}")))
             }
             _ => record.keeps_old().then(|| {

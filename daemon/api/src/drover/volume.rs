@@ -107,6 +107,12 @@ pub struct Volume {
     /// The standby of its instance, if that has one or is to have one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<VolumeStandby>,
+    /// When it expires, if it is a copy that `rollout.keepData` has made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_until: Option<Time>,
+    /// The rollback that returns to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_for: Option<KeptFor>,
     /// The move or import in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transfer: Option<VolumeTransfer>,
@@ -116,6 +122,17 @@ pub struct Volume {
     /// What an operator can do if it is `lost`, `unreachable` or `found`, in sentences.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub way_out: Option<String>,
+}
+
+/// The app and the version that a kept copy belongs to. The volume may be that of a dependency.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct KeptFor {
+    /// The id of the app.
+    pub app: String,
+    /// Its version.
+    pub version: Time,
 }
 
 /// The state of a volume.
@@ -137,7 +154,7 @@ pub enum VolumeState {
     Deleting,
     /// A copy that may be newer than the volume. No task starts with either until one is adopted.
     Found,
-    /// A copy that an import or an adoption has replaced. It stays until it is deleted.
+    /// A copy that an import or an adoption has replaced. It stays until it is deleted, unless it has `keptUntil`.
     Superseded,
     /// No task mounts it.
     Unused,
@@ -179,7 +196,7 @@ impl VolumeState {
 pub struct VolumeTransfer {
     /// Host name of the node that gets the volume.
     pub to: String,
-    /// `node` for a move, `archive` for an import, `backup` for a restore. Masters of 0.2.0 leave it out.
+    /// `node` for a move, `archive` for an import, `backup` for a restore, `keep` for a copy before a new version. Masters of 0.2.0 leave it out.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub source: String,
     /// Of a move: `fetching` images and programs, `copying` while the tasks run, `stopping` them, `finishing` the copy. Of an import: `receiving`.

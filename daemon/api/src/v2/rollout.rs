@@ -8,6 +8,8 @@ use crate::schema::parts::{boolean, duration, whole};
 use crate::units::period;
 use drover_core::model::apps::app::App;
 use drover_core::model::apps::rollout::{BasisPoints, RolloutPolicy};
+use drover_core::model::time::Millis;
+use drover_core::model::volumes::kept_data::OFF;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -26,13 +28,26 @@ pub(super) struct RolloutView {
     #[serde(rename = "maxErrors", skip_serializing_if = "Option::is_none")]
     max_errors: Option<String>,
     rollback: bool,
+    #[serde(rename = "keepData", skip_serializing_if = "Option::is_none")]
+    keep_data: Option<KeepData>,
+}
+
+/// A period, or `false`.
+#[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(untagged)]
+enum KeepData {
+    Period(String),
+    Off(bool),
 }
 
 impl RolloutView {
     pub(super) fn of(policy: RolloutPolicy) -> Option<Self> {
-        let RolloutPolicy { deadline, canary, promote, rollback, max_errors } = policy;
+        let RolloutPolicy { deadline, canary, promote, rollback, max_errors, keep_data } = policy;
+        let keep_data = keep_data.map(|time| if time == OFF { KeepData::Off(false) } else { KeepData::Period(period(time)) });
         let max_errors = max_errors.map(|share| share.to_string());
-        let view = || Self { deadline: deadline.map(period), canary, promote: promote.map(period), max_errors, rollback };
+        let view =
+            || Self { deadline: deadline.map(period), canary, promote: promote.map(period), max_errors, rollback, keep_data };
         (policy != RolloutPolicy::default()).then(view)
     }
 }
@@ -49,6 +64,8 @@ const FIELDS: &[Field<RolloutPolicy>] = &[
         Any(|at, policy, errors| set(&mut policy.rollback, at.boolean(errors)))),
     ("maxErrors", || json!({ "type": "string", "pattern": "^[0-9.]+ *%$" }), "A share such as 5%. The rollout fails if more than this share of the requests that the proxies send to canaries get a 5xx status or no response.",
         Any(|at, policy, errors| policy.max_errors = share(at, errors))),
+    ("keepData", || json!({ "anyOf": [duration(), { "const": false }] }), "For how long the data from before each new version is kept, so that a rollback can bring it back. false turns off the default of systems.",
+        Any(|at, policy, errors| policy.keep_data = kept_time(at, errors))),
 ];
 
 pub(super) fn schema() -> Value {
@@ -85,6 +102,17 @@ pub(super) fn check(app: &App, path: &str, errors: &mut ValidationErrors) {
         let why =
             format!("must be 0, because a canary is an additional instance, and {cause}; use deadline and rollback instead");
         errors.push(&format!("{path}/rollout/canary"), why);
+    }
+}
+
+fn kept_time(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Millis> {
+    match at.value {
+        Value::Bool(false) => Some(OFF),
+        Value::Bool(true) => {
+            at.error(errors, "must be a time such as \"3d\", or false");
+            None
+        }
+        _ => at.timeout(errors),
     }
 }
 

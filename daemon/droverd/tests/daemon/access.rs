@@ -179,6 +179,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /drover/v1/losses", "vdra"),
     ("POST /drover/v1/losses", " dra"),
     ("POST /drover/v1/rollouts/**", " dra"),
+    ("POST /drover/v1/rollbacks/**", " dra"),
     ("POST /drover/v1/one-offs/**", "   a"),
     ("GET /drover/v1/nodes", "vdra"),
     ("GET /drover/v1/tasks", "vdra"),

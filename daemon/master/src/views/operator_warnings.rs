@@ -5,6 +5,7 @@ use super::words::{sentence, span};
 use drover_api::drover::{RolloutStatus, Severity, SubjectKind, Warning};
 use drover_core::model::cluster::node_upgrade::UpgradedNode;
 use drover_core::model::time::{Millis, Timestamp};
+use drover_core::model::volumes::kept_data::DataOutcome;
 use drover_core::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 
@@ -29,6 +30,11 @@ fn of_rollout(record: &AppRecord, now: Timestamp) -> Option<(Kind, Warning)> {
     }
     let failure = record.failed_rollout.as_ref().filter(|it| it.restored.is_some() && now.since(it.at) < REMEMBERED)?;
     let data = status.warning.map(|warning| format!(" {}", sentence(&warning))).unwrap_or_default();
+    let data = match failure.data {
+        Some(DataOutcome::Returned) => " Its data has returned too.".to_owned(),
+        Some(DataOutcome::Kept) => format!("{data} `drover apps rollback {id} --with-data` returns to the data from before."),
+        None => data,
+    };
     let rolled_back = Warning {
         since: Some(failure.at.into()),
         because: Some(sentence(&failure.reason)),

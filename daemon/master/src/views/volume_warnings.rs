@@ -88,9 +88,10 @@ fn add_uncopied_files(state: &ClusterState, problems: &mut Problems) {
     }
 }
 
-/// Copies on removed nodes do not count, because they fill no disk of the cluster.
+/// Copies on removed nodes do not count, because they fill no disk of the cluster. Neither do those that expire.
 fn add_piles(state: &ClusterState, problems: &mut Problems) {
     let copies = state.copies.superseded.values().filter(|copy| state.agents.contains_key(&copy.agent));
+    let copies = copies.filter(|copy| !state.copies.kept.contains_key(&copy.id));
     let piles = copies.sorted_by(|a, b| a.slot().cmp(&b.slot())).dedup_by_with_count(|a, b| a.slot() == b.slot());
     for (count, copy) in piles.filter(|(count, _)| *count >= PILE) {
         let (name, volume) = (copy.to_string(), state.volume_of(&copy.owner, copy.instance, &copy.name));

@@ -541,7 +541,11 @@ fn failing_app(states: &AppStates<'_>, row: &AppRow<'_>) -> Warning {
         None => "The next attempt is in progress.".to_owned(),
     };
     let can_roll_back = is_rolling_out && ways_back::way_back(states.state, record).is_some_and(|way| way.version.is_some());
-    let remedy = if can_roll_back {
+    let has_copy = record.guard().is_some_and(|guard| guard.set.is_some());
+    let remedy = if can_roll_back && has_copy {
+        next.push_str(" Or go back to the version before, and to its data.");
+        format!("drover apps rollback {id} --with-data")
+    } else if can_roll_back {
         next.push_str(" Or go back to the version before.");
         format!("drover apps rollback {id}")
     } else {

@@ -1,6 +1,7 @@
 //! While this master leads, it keeps one task for each item of the work that is [wanted](drover_core::leader::work::wanted). It stops the
 //! task of an item that is no longer wanted, and starts an item again whose task has finished while it is still wanted.
 
+use super::kept_copies;
 use super::problem_notices;
 use super::proposals::propose_once;
 use crate::clock;
@@ -114,6 +115,10 @@ fn decide(api: &Api, running: &BTreeSet<Work>, search: Search) -> Wanted {
 async fn carry_out(api: Arc<Api>, work: Work, leading_since: Instant) {
     match work {
         Work::Move(transfer) => api.volume_transfers.move_volumes(transfer).await,
+        Work::Keep(set) => {
+            let (_, state) = api.consensus.copy();
+            kept_copies::keep(&api.volume_transfers, &api.agents, state, set).await;
+        }
         Work::Restore(transfer) => api.backups.restore(transfer).await,
         Work::Round(of) => {
             let disks = api.launch_queue.borrow().disks();

@@ -6,6 +6,7 @@ mod backups;
 mod certificates;
 mod closures;
 mod creators;
+mod data_rollbacks;
 mod deletion;
 pub(crate) mod drains;
 mod egress;

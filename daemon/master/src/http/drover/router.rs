@@ -2,9 +2,9 @@
 
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
-    agent_details, apply, backups, certificates, closures, deletion, drains, files, graph, history, images, join_tokens, logs,
-    machines, network_test, notifiers, one_offs, plan, principals, rebalance, repairs, roles, rollouts, rotation, runs,
-    schedule, secrets, services, settings, state, traffic, upgrades, volumes, why, why_framework,
+    agent_details, apply, backups, certificates, closures, data_rollbacks, deletion, drains, files, graph, history, images,
+    join_tokens, logs, machines, network_test, notifiers, one_offs, plan, principals, rebalance, repairs, roles, rollouts,
+    rotation, runs, schedule, secrets, services, settings, state, traffic, upgrades, volumes, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -82,6 +82,7 @@ async fn respond(
             ok::<r::ShowApp>(&app)
         }
         Drover::ChangeRollout => ok::<r::ChangeRollout>(&rollouts::handle(api, caller, &app_id(id), &body).await?),
+        Drover::RollBackData => ok::<r::RollBackData>(&data_rollbacks::handle(api, caller, &app_id(id), &body).await?),
         Drover::QueueOneOff => ok::<r::QueueOneOff>(&one_offs::handle(api, caller, &app_id(id), &body).await?),
         Drover::Rebalance => ok::<r::Rebalance>(&rebalance::handle(api, caller, &body).await?),
         Drover::ShowLosses | Drover::PlanLosses => {
@@ -308,6 +309,7 @@ pub(in crate::http) fn decide_on(
         Drover::DeleteStack => deletion::plan_on(state, body, now).map(|(commands, _)| commands),
         Drover::ShowFiles => files::show(state, &Grant::Admin, &query(head)).map(|_| Vec::new()),
         Drover::ChangeRollout => rollouts::plan(state, &app_id(id), body, now).map(|(command, _)| Vec::from_iter(command)),
+        Drover::RollBackData => data_rollbacks::plan_on(state, &app_id(id), body, now).map(|command| vec![command]),
         Drover::QueueOneOff => one_offs::plan(state, &app_id(id), body, "0", now).map(|(command, _)| vec![command]),
         Drover::Rebalance => rebalance::plan(state, &Grant::Admin, body, now).map(|(command, _)| Vec::from_iter(command)),
         Drover::ShowLosses => plan::node_losses::describe(state, &LaunchQueue::default(), &[], &[], &query(head), now).map(|_| Vec::new()),

@@ -174,6 +174,7 @@ pub(crate) fn of_app(
         failovers::outlook(state, app, now),
         lost_volumes(state, record),
         one_off_wait(state, queue, record, now),
+        drover_core::decide::kept_data::explain(state, record),
         state.tasks_of_app(id).find_map(|task| container_warning(&app.routes, task)),
         new_secret(state, record),
     ];

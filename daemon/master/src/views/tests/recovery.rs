@@ -73,8 +73,15 @@ impl Cluster {
             }
             "found" => self.list("n2", vec![Volume { id: VolumeId::new("older"), agent: n2, host: "n2".into(), ..volume }]),
             "restoring" => {
-                let transfer =
-                    Transfer { id: at.0.to_string(), to: n2, host: "n2".into(), since: at, is_first: false, restore: None };
+                let transfer = Transfer {
+                    id: at.0.to_string(),
+                    to: n2,
+                    host: "n2".into(),
+                    since: at,
+                    is_first: false,
+                    restore: None,
+                    keeping: None,
+                };
                 self.change(VolumeChange::StartImport { volume: volume.id, transfer });
             }
             "restore" => {

@@ -159,7 +159,7 @@ fn changed_policy(before: &ClusterState, now: &ClusterState, subject: &BackupSub
 
 fn changed_volume(before: &ClusterState, now: &ClusterState, subject: &BackupSubject) -> Option<String> {
     before.volumes_to_back_up(subject).into_iter().find_map(|volume| match now.volumes.get(&volume.id) {
-        Some(same) => same.phase.transfer().map(|_| format!("{volume} {}", same.phase)),
+        Some(same) => same.phase.changes_directory().then(|| format!("{volume} {}", same.phase)),
         None => Some(format!("{volume} has been moved, replaced or deleted")),
     })
 }

@@ -12,6 +12,7 @@ use drover_core::model::tasks::resources::Scalars;
 use drover_core::model::tasks::task::Task;
 use drover_core::model::tasks::task_options::TaskOptions;
 use drover_core::model::tasks::written_paths::WrittenPaths;
+use drover_core::requests::data_rollback;
 use drover_core::requests::definition_change::fits::{Fit, Fits, distance};
 use drover_core::requests::dry_run::{DryRun, Shortage, Unplaced};
 use drover_core::state::{AppChange, ClusterState, Command};
@@ -192,7 +193,9 @@ impl<'a> Effects<'a> {
         } else {
             effect.extend(self.missing_instances(app).unwrap_or_default());
         }
-        effect.extend(ways_back::newer_data_after(self.state, app).map(str::to_owned));
+        let kept = data_rollback::preview(self.state, change);
+        effect.extend(ways_back::newer_data_after(self.state, app).filter(|_| kept.is_empty()).map(str::to_owned));
+        effect.extend(kept);
         effect.extend(self.next_version(id));
         self.room.is_incomplete |= self.dry_run.is_none();
         self.room.unplaced.extend(self.shortage(app).map(|_| id.to_owned()));

@@ -276,6 +276,7 @@ pub(super) fn check(state: &ClusterState, change: &VolumeChange) -> Result<(), P
         }
         VolumeConflict::Outdated
         | VolumeConflict::NodeUp { .. }
+        | VolumeConflict::CannotCopy { .. }
         | VolumeConflict::TargetLost { .. }
         | VolumeConflict::TooMany => problem,
     })

@@ -35,6 +35,7 @@ pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Vol
         let progress = progress.filter(|_| step != "stopping").unwrap_or_default();
         let (to, since) = (transfer.host.clone(), transfer.since.into());
         let source = match volume.phase.source() {
+            _ if transfer.keeping.is_some() => "keep",
             Some(Source::Backup(_)) => "backup",
             Some(Source::Archive) => "archive",
             Some(Source::Node) | None => "node",
@@ -54,6 +55,7 @@ pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Vol
     };
     let usage = api.agents.volume_usage(&volume.agent, &volume.id);
     let tag = if volume_state.is_copy() { format!("@{}", volume.tag()) } else { String::new() };
+    let kept = state.copies.kept.get(&volume.id);
     api::Volume {
         id: format!("{}{tag}", volume.id.stem()),
         reference: format!("{volume}{tag}"),
@@ -73,6 +75,10 @@ pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Vol
         written_at: usage.and_then(|usage| usage.written_at).map(Into::into),
         version: volume.version.map(Into::into),
         standby: standbys::of_volume(state, volume, clock::now()),
+        kept_until: kept.map(|kept| kept.until.into()),
+        kept_for: kept
+            .filter(|kept| kept.source.is_some())
+            .map(|kept| api::KeptFor { app: kept.app.to_string(), version: kept.version.into() }),
         transfer: volume.phase.transfer().map(transfer),
         last_error: if let Phase::Aborted(why) = &volume.phase { Some(why.clone()) } else { None },
         way_out: way_out(state, volume),
@@ -86,7 +92,7 @@ pub(super) fn state_of(state: &ClusterState, volume: &Volume) -> VolumeState {
         _ if state.copies.found.contains_key(&volume.id) => VolumeState::Found,
         _ if state.copies.superseded.contains_key(&volume.id) => VolumeState::Superseded,
         (phase, _) if phase.is_being_replaced() => VolumeState::Importing,
-        (Phase::Copying(_) | Phase::Finishing(_), _) => VolumeState::Moving,
+        (phase, _) if phase.changes_directory() => VolumeState::Moving,
         (_, None) => VolumeState::Lost,
         (_, Some(agent)) if !agent.tasks_count_as_running() => VolumeState::Unreachable,
         (_, Some(agent)) if state.is_awaited(agent) => VolumeState::Awaited,
