@@ -14,7 +14,7 @@ import time
 import uuid
 from pathlib import Path
 
-from . import nixos, programs, releases, roots, toil
+from . import nixos, programs, releases, roots, synapse, toil
 from .enclosure import mount, remove_cgroup
 from .host import LabError, run
 from .machine import ENVIRONMENT, Machine, copy_tree
@@ -85,6 +85,10 @@ class Container(Machine):
     def install_toil(self) -> None:
         """See `toil.install`."""
         toil.install(self)
+
+    def install_synapse(self) -> None:
+        """See `synapse.install`."""
+        synapse.install(self)
 
     def install_program(self, name: str) -> None:
         """Copies a program of `programs` to /usr/local/bin, where it takes precedence over that in /usr/bin."""
