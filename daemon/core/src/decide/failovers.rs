@@ -18,7 +18,7 @@ use crate::model::cluster::feature::Feature;
 use crate::model::ids::{AgentId, TaskId};
 use crate::model::tasks::task::TaskSpec;
 use crate::model::time::{Millis, Timestamp};
-use crate::model::volumes::standby::{Fence, MISSED_ROUNDS_MAX, Promotion, StandbyId, StandbyPolicy};
+use crate::model::volumes::standby::{Fence, MISSED_ROUNDS_MAX, Promotion, Round, StandbyId, StandbyPolicy};
 use crate::model::volumes::volume::{VolumeOwner, VolumeRequest};
 use crate::model::volumes::volume_change::{VolumeChange, VolumeConflict};
 use crate::model::volumes::write_lease::WriteLease;
@@ -120,6 +120,16 @@ pub fn unprepared<'a>(state: &'a ClusterState, of: &StandbyId) -> Option<(&'a Ag
     Some((agent, unleased(state, of, agent)?))
 }
 
+/// Whether an instance would fail over if its node were lost at `now`.
+pub fn would_fail_over(state: &ClusterState, of: &StandbyId, now: Timestamp) -> bool {
+    node_of(state, of).is_some_and(|(agent, policy, failover)| {
+        let lost_since = agent.reachability.since().unwrap_or(now);
+        let round = usable_round(state, of, lost_since, age_max(policy.every, failover));
+        let is_up = |round: &Round| state.agents.get(&round.agent).is_some_and(Agent::is_up);
+        unleased(state, of, agent).is_none() && round.is_ok_and(is_up)
+    })
+}
+
 impl Failover<'_> {
     /// The command to propose after the wait.
     pub fn command(&self, at: Timestamp) -> Option<Command> {
@@ -145,7 +155,8 @@ fn unleased(state: &ClusterState, of: &StandbyId, agent: &Agent) -> Option<Obsta
     state.writers_of(of).find(|task| task.spec.options.write_lease.is_none()).map(|task| Obstacle::NoLease(task.id.clone()))
 }
 
-fn promotion(state: &ClusterState, of: &StandbyId, lost_since: Timestamp, max: Millis) -> Result<Promotion, Obstacle> {
+/// The round to promote if the node of the instance was lost at `lost_since`.
+fn usable_round<'a>(state: &'a ClusterState, of: &StandbyId, lost_since: Timestamp, max: Millis) -> Result<&'a Round, Obstacle> {
     let whole = state.standby(of).and_then(|standby| standby.whole.as_ref());
     let round = whole.filter(|round| !round.is_found).ok_or(Obstacle::NoRound)?;
     let age = lost_since.since(round.at);
@@ -154,9 +165,12 @@ fn promotion(state: &ClusterState, of: &StandbyId, lost_since: Timestamp, max: M
     }
     // A promotion gives up the newest data, which is only worth it if the instance starts.
     let is_cordoned = state.agents.get(&round.agent).is_some_and(|agent| agent.cordon.is_some());
-    if let Some(why) = round.misfit.clone().or_else(|| is_cordoned.then(|| format!("{} is cordoned", round.host))) {
-        return Err(Obstacle::Misfit(why));
-    }
+    let misfit = round.misfit.clone().or_else(|| is_cordoned.then(|| format!("{} is cordoned", round.host)));
+    misfit.map_or(Ok(round), |why| Err(Obstacle::Misfit(why)))
+}
+
+fn promotion(state: &ClusterState, of: &StandbyId, lost_since: Timestamp, max: Millis) -> Result<Promotion, Obstacle> {
+    let round = usable_round(state, of, lost_since, max)?;
     let promotion = Promotion { of: of.clone(), round: round.id.clone(), fence: Fence::LeaseEnded { lost_since } };
     match state.check_volume_change(&VolumeChange::Promote(promotion.clone())) {
         // The end of the leases removes those tasks.

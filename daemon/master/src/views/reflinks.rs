@@ -2,7 +2,7 @@
 
 use drover_core::model::apps::app::App;
 use drover_core::model::cluster::agent::AgentInfo;
-use drover_core::model::volumes::backup_subject::BackupSubject;
+use drover_core::model::volumes::backup::BackupSubject;
 use drover_core::model::volumes::volume::{Volume, VolumeOwner};
 use drover_core::state::ClusterState;
 use itertools::Itertools;

@@ -13,11 +13,13 @@ use crate::views;
 use drover_api::drover::{
     ApiVersion, LossOutcome, Losses, LostApp, LostJob, LostVolume, Master, NodeLoss, Remaining, ValidationError,
 };
+use drover_core::decide::failovers;
 use drover_core::leader::LaunchQueue;
 use drover_core::model::cluster::agent::Agent;
 use drover_core::model::ids::{AgentId, AppId};
 use drover_core::model::tasks::written_paths::WrittenPaths;
 use drover_core::model::time::Timestamp;
+use drover_core::model::volumes::standby::StandbyId;
 use drover_core::model::volumes::volume::Volume;
 use drover_core::requests::definition_change::fits::Fit;
 use drover_core::requests::dry_run::DryRun;
@@ -182,7 +184,13 @@ fn lost_app(state: &ClusterState, id: &AppId, loss: &AppLoss) -> LostApp {
 
 fn lost_volume(state: &ClusterState, volume: &Volume) -> LostVolume {
     let newest = state.backups.record_of(&volume.backup_subject()).and_then(|record| record.newest());
-    LostVolume { volume: volume.to_string(), backed_up_at: newest.map(|backup| backup.at.into()) }
+    let now = clock::now();
+    LostVolume {
+        volume: volume.to_string(),
+        backed_up_at: newest.map(|backup| backup.at.into()),
+        standby: views::standbys::of_volume(state, volume, now).filter(|standby| standby.at.is_some()),
+        fails_over: StandbyId::of(volume).is_some_and(|of| failovers::would_fail_over(state, &of, now)),
+    }
 }
 
 fn no_room(nodes: &Fit) -> String {
