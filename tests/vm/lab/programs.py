@@ -69,8 +69,8 @@ def _from_sid(package: str) -> Path:
 
 
 def named_in(text: str) -> list[str]:
-    """The programs that the text of a scenario installs."""
-    return re.findall(r'install_program\("([^"]+)"\)', text)
+    """The programs that the text of a scenario installs, or needs on this machine for its disks."""
+    return re.findall(r'install_program\("([^"]+)"\)', text) + (["mkfs.xfs"] if "is_xfs=True" in text else [])
 
 
 def files(has_restic: bool, has_xfs: bool) -> dict[str, Path]:
