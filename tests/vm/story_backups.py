@@ -84,7 +84,7 @@ class Bucket:
 def pgbench_transactions(sql):
     """Their number. Requires that the balances agree. `sql` runs a statement, and returns its output."""
     sums = ", ".join(f"(SELECT sum({table[0]}balance) FROM pgbench_{table})" for table in ("accounts", "tellers", "branches"))
-    count, *sums = eventually("the database responds", lambda: sql(f"SELECT count(*), sum(delta), {sums} FROM pgbench_history")).split("|")
+    count, *sums = eventually("the database responds", lambda: sql(f"SELECT count(*), coalesce(sum(delta), 0), {sums} FROM pgbench_history")).split("|")
     assert len(set(sums)) == 1, (count, sums)
     return int(count)
 

@@ -7,9 +7,9 @@ import itertools
 
 from tutorial.internet import START_POSTGRES
 
-# Notes how many transactions the old version has left, destroys them, and never listens.
+# Notes how many transactions the old version has left, destroys them, and never listens. Its stop takes the whole grace period.
 BAD = """printf '%s\\n' "COPY (SELECT count(*) FROM pgbench_history) TO '$PGDATA/seen'" 'DROP TABLE pgbench_history' |
-setpriv --reuid postgres --regid 999 --clear-groups postgres --single shop; : > $PGDATA/migrated; exec sleep 1000"""
+setpriv --reuid postgres --regid 999 --clear-groups postgres --single shop; : > $PGDATA/migrated; trap '' INT TERM; exec sleep 1000"""
 
 master, (ext4, xfs) = masters[0], agents
 ext4.give_disk(VOLUMES, 1024, is_ext4=True)
@@ -71,6 +71,10 @@ def why(node):
     return ask("GET", f"/drover/v1/why/apps/{node.name}")["summary"]
 
 
+def wait_rolled_back() -> None:
+    eventually("the rollback is complete", lambda: not ask("GET", "/v2/deployments"))
+
+
 def outage(node, keep):
     """The seconds between the end of the old server and the start of the new one."""
     start_pgbench(node)
@@ -86,8 +90,8 @@ def fail_in(node, phase):
     if phase == "copy":
         node.succeed("systemctl kill --kill-whom=main --signal=STOP droverd-agent")
     if phase == "stop":
-        # The server cannot exit, so its stop takes the whole grace period.
-        node.succeed("kill -STOP $(pgrep --oldest --exact postgres)")
+        # The server waits for this process, so its stop takes the whole grace period. systemd would continue the main process.
+        node.succeed("pkill -STOP --full '^postgres: checkpointer'")
     new_version(node, "--no-block", cmd=BAD)
     if phase == "copy":
         eventually("the copy is ordered", lambda: step_of_copy(node) == "copying")
@@ -112,6 +116,7 @@ for node, name in (ext4, "ext4"), (xfs, "XFS"):
         output = new_version(node, code=6, cmd=BAD)
         assert "with its data" in output and "the old code gets" not in output, output
         assert transactions(node) >= least
+        wait_rolled_back()
 
     for phase in "copy", "stop", "trial", "end", "return":
         with subtest(f"on {name}, a power cut in the phase `{phase}` loses no transaction"):
@@ -127,7 +132,7 @@ for node, name in (ext4, "ext4"), (xfs, "XFS"):
             assert place_of(f"/{node.name}:data")[1] != failed
             assert least <= transactions(node) == int(node.succeed(f"cat {failed}/seen"))
             eventually("at most two copies stay", lambda node=node: len(copies(node)) <= 2)
-            eventually("the rollback is complete", lambda: not ask("GET", "/v2/deployments"))
+            wait_rolled_back()
 
 with subtest("a copy that does not fit fails the deployment, and stops nothing"):
     old = ids(running(f"/{ext4.name}"))
@@ -137,6 +142,7 @@ with subtest("a copy that does not fit fails the deployment, and stops nothing")
     assert "keepData could not copy" in output, output
     assert ids(running(f"/{ext4.name}")) == old
     ext4.succeed(f"rm {VOLUMES}/filler")
+    wait_rolled_back()
 
 with subtest("with reflinks, the copy adds at most 1 s to the outage"):
     without, kept = (min(outage(xfs, keep) for _ in range(3)) for keep in (False, "1h"))
