@@ -61,7 +61,8 @@ n1.succeed(f"python3 -c \"import os; os.setxattr('{directory}/big', 'user.kept',
 
 with subtest("the doctor misses reflinks only when an app needs them"):
     assert not node().get("hasReflinks") and "/counter" not in n1.execute("drover doctor")[1]
-    deploy(counter.definition | {"rollout": {"keepData": "1h"}})
+    change("/counter", {"rollout": {"keepData": "1h"}})
+    counter.wait_writing()
     assert re.search(r"reflinks .*/counter.*\n.*drover node volume-file SIZE", n1.execute("drover doctor")[1])
 
 with subtest("what cannot work changes nothing"):
@@ -140,4 +141,5 @@ with subtest("a backup uses the reflinks"):
 with subtest("the printed command gives a new machine a file"):
     [join] = re.findall(r"drover node join .*", n1.succeed("drover cluster init --volume-file 600M 2>&1"))
     log.log(n2.succeed(f"{join} 2>&1"))
-    assert file_system(n2) == "xfs" and node("n2")["hasReflinks"]
+    assert file_system(n2) == "xfs"
+    eventually("it reports reflinks", lambda: node("n2")["hasReflinks"])
