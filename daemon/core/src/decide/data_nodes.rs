@@ -111,10 +111,7 @@ pub fn allowed_by_name(app: &App) -> impl Fn(&Agent) -> bool + use<> {
 
 /// The warning for commands after which an exclusive app can have several writers on a node, usually because it is scaled up.
 pub fn warn_if_unprotected(state: &ClusterState, commands: &[Command]) -> Option<String> {
-    let changes = commands.iter().flat_map(Command::members).flat_map(|command| match command {
-        Command::ChangeApps { changes, .. } => changes.as_slice(),
-        _ => &[],
-    });
+    let changes = commands.iter().flat_map(Command::app_changes);
     changes.filter_map(|change| change.to.as_ref()).find_map(|app| {
         let was_exclusive = state.apps.get(&app.id)?.app.is_exclusive();
         if was_exclusive { warn_if_shared(app) } else { None }

@@ -7,6 +7,7 @@ use crate::model::ids::TaskId;
 use crate::model::time::Timestamp;
 use crate::model::volumes::kept_data::{DataOutcome, GuardStage, KeepChange, SETS_MAX};
 use crate::model::volumes::volume_change::{VolumeChange, VolumeConflict};
+use crate::model::volumes::volume_transfer::Transfer;
 use crate::state::{AppRecord, ClusterState, Command};
 use itertools::Itertools;
 
@@ -65,8 +66,7 @@ pub(crate) fn start(
     new_id: &mut dyn FnMut() -> String,
 ) -> Option<Command> {
     record.guard().filter(|guard| guard.stage == GuardStage::Due && state.check_copy(record).is_ok())?;
-    // As for every transfer, only the random end of the UUID.
-    let set = new_id().rsplit('-').next().unwrap_or_default().to_owned();
+    let set = Transfer::id_for(&new_id());
     Some(command(KeepChange::StartCopy { app: record.app.id.clone(), version: record.app.version, set }, now))
 }
 

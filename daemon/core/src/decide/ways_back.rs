@@ -85,10 +85,7 @@ pub fn newer_data_in(state: &ClusterState, notice: &Notice) -> Option<&'static s
 
 /// The warning about commands that return apps with data to earlier code. Files that were changed back count as a rollback too.
 pub fn warn_of_newer_data(state: &ClusterState, commands: &[Command]) -> Option<String> {
-    let changes = commands.iter().flat_map(Command::members).flat_map(|command| match command {
-        Command::ChangeApps { changes, .. } => changes.as_slice(),
-        _ => &[],
-    });
+    let changes = commands.iter().flat_map(Command::app_changes);
     warn_about(state, &mut changes.filter_map(|AppChange { to, .. }| to.as_ref()))
 }
 

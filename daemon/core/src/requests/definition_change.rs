@@ -195,11 +195,7 @@ fn accepted_rollbacks(state: &ClusterState, request: &Request, plan: &change::Pl
 /// The warnings that a user confirms: these commands stop an instance whose data no volume keeps, or take a job from a group that keeps
 /// apps, as a copy of its file for another group does.
 pub fn losses(state: &ClusterState, commands: &[Command]) -> Vec<String> {
-    let members = || commands.iter().flat_map(Command::members);
-    let changes = members().flat_map(|command| match command {
-        Command::ChangeApps { changes, .. } => changes.as_slice(),
-        _ => &[],
-    });
+    let changes = commands.iter().flat_map(Command::app_changes);
     let unkept = |AppChange { id, to, .. }: &AppChange| {
         let before = state.apps.get(id).map(|record| &record.app).filter(|app| app.has_own_volumes())?;
         let paths = state.tasks_of_app(id).find_map(|task| task.health.unkept_paths.as_deref())?;
@@ -221,7 +217,7 @@ pub fn losses(state: &ClusterState, commands: &[Command]) -> Vec<String> {
             )
         })
     };
-    of_data.chain(members().filter_map(warning)).collect_vec()
+    of_data.chain(commands.iter().flat_map(Command::members).filter_map(warning)).collect_vec()
 }
 
 /// The changes of the apps in the request, and the removals of the owner's other apps.

@@ -84,10 +84,7 @@ impl DryRun {
         run.spend(OBJECT_WORK * (state.tasks.len() + state.agents.len() + state.apps.len() + state.jobs.len()))?;
         commands.iter().all(|command| run.apply(command)).then_some(())?;
         state.tasks.keys().for_each(|task| run.play_agent(task));
-        let changes = commands.iter().flat_map(Command::members).flat_map(|command| match command {
-            Command::ChangeApps { changes, .. } => changes.as_slice(),
-            _ => &[],
-        });
+        let changes = commands.iter().flat_map(Command::app_changes);
         run.deploy(&changes.map(|change| &change.id).collect_vec())?;
         Some(run)
     }

@@ -402,6 +402,14 @@ impl Command {
         }
     }
 
+    /// The changes of apps in the command.
+    pub fn app_changes(&self) -> impl Iterator<Item = &AppChange> + Clone {
+        self.members().iter().flat_map(|command| match command {
+            Self::ChangeApps { changes, .. } => changes.as_slice(),
+            _ => &[],
+        })
+    }
+
     /// The tasks that the command launches.
     pub fn launches(&self) -> impl Iterator<Item = &Launch> {
         self.members().iter().flat_map(|command| match command {

@@ -147,10 +147,14 @@ impl fmt::Display for Phase {
 }
 
 impl Transfer {
-    /// A transfer to an agent, of a volume that exists. `uuid` is new. Only its last part, which is random, becomes the id: the whole would
-    /// make the names of directories and units long.
+    /// The id for a new UUID: only its last part, which is random. The whole would make the names of directories and units long.
+    pub(crate) fn id_for(uuid: &str) -> String {
+        uuid.rsplit('-').next().unwrap_or_default().to_owned()
+    }
+
+    /// A transfer to an agent, of a volume that exists. `uuid` is new.
     pub fn new(uuid: &str, to: &AgentInfo, since: Timestamp) -> Self {
-        let id = uuid.rsplit('-').next().unwrap_or_default().to_owned();
+        let id = Self::id_for(uuid);
         Self { id, to: to.id.clone(), host: to.host.clone(), since, is_first: false, restore: None, keeping: None }
     }
 

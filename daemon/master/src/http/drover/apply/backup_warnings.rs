@@ -11,10 +11,7 @@ pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
 }
 
 fn of_reflinks(state: &ClusterState, commands: &[Command]) -> Vec<String> {
-    let changes = commands.iter().flat_map(Command::members).flat_map(|command| match command {
-        Command::ChangeApps { changes, .. } => changes.as_slice(),
-        _ => &[],
-    });
+    let changes = commands.iter().flat_map(Command::app_changes);
     let apps = changes.filter_map(|change| change.to.as_ref()).map(|app| (&app.id, missed_by_backups(state, app)));
     let warning = |(id, hosts)| format!("app {id}: its last backup has failed, because {}", reflinks::missing_on(hosts));
     apps.filter(|(_, hosts)| !hosts.is_empty()).map(warning).collect_vec()

@@ -6,10 +6,7 @@ use itertools::Itertools;
 
 /// One for each changed app whose price is new or has changed.
 pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
-    let changes = commands.iter().flat_map(Command::members).flat_map(|command| match command {
-        Command::ChangeApps { changes, .. } => &changes[..],
-        _ => &[],
-    });
+    let changes = commands.iter().flat_map(Command::app_changes);
     let prices = changes.filter_map(|change| {
         let before = state.apps.get(&change.id).and_then(|record| price(&record.app));
         price(change.to.as_ref()?).filter(|price| Some(price) != before.as_ref())

@@ -9,10 +9,7 @@ use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn of_commands(state: &ClusterState, commands: &[Command]) -> Vec<PlannedPull> {
-    let changes = commands.iter().flat_map(Command::members).flat_map(|command| match command {
-        Command::ChangeApps { changes, .. } => changes.as_slice(),
-        _ => &[],
-    });
+    let changes = commands.iter().flat_map(Command::app_changes);
     let mut pulls: BTreeMap<(String, bool), BTreeSet<String>> = BTreeMap::new();
     // With `everyNode`, one node that cannot pull must not keep all others from being updated.
     let apps = changes.filter_map(|change| change.to.as_ref()).filter(|app| app.instances > 0 && !app.every_node);
