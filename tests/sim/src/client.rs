@@ -171,9 +171,9 @@ fn plan(state: &ClusterState, request: &Request, now: Timestamp, id: u64, mutant
             cordon(state, *agent, Some(Cordon { since: now, drain }), now)
         }
         Request::Resume { agent } => cordon(state, *agent, None, now),
-        Request::SetFailover { app, failover } => failovers::app_with(state, *app, *failover)
+        Request::SetFailover { app, failover } => failovers::app_with(state, &app_id(*app), *failover)
             .map_or_else(Vec::new, |new| change(*app, Edit::Put(Box::new(new)), true)),
-        Request::RenewStandby { app } => failovers::whole_round(state, *app, now, id).into_iter().collect(),
+        Request::RenewStandby { app } => failovers::whole_round(state, app_id(*app), now, id).into_iter().collect(),
         Request::Backups(action) => backups::plan(state, *action, now, id).into_iter().collect(),
         Request::Volume { nth, action } => volumes::plan(state, *nth, *action, now, id).into_iter().collect(),
     }

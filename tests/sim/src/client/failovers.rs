@@ -1,21 +1,21 @@
 //! The requests that prepare a failover. A round takes no time: only its record matters for leases.
 
-use super::app_id;
 use crate::plan::Ms;
 use drover_core::model::apps::app::App;
+use drover_core::model::ids::AppId;
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::model::volumes::standby::{Round, StandbyId, StandbyPolicy, StandbyStep};
 use drover_core::model::volumes::volume_change::VolumeChange;
 use drover_core::state::{ClusterState, Command};
 
-pub(super) fn app_with(state: &ClusterState, app: u8, failover: Ms) -> Option<App> {
+pub(super) fn app_with(state: &ClusterState, app: &AppId, failover: Ms) -> Option<App> {
     let standby = Some(StandbyPolicy { every: Millis::from_secs(10), failover: Some(Millis(failover)) });
-    Some(App { standby, ..state.apps.get(&app_id(app))?.app.clone() })
+    Some(App { standby, ..state.apps.get(app)?.app.clone() })
 }
 
 /// `None` if the instance has no data, or no other agent is up. `id` is unique.
-pub(super) fn whole_round(state: &ClusterState, app: u8, at: Timestamp, id: u64) -> Option<Command> {
-    let of = StandbyId { app: app_id(app), instance: 0 };
+pub(super) fn whole_round(state: &ClusterState, app: AppId, at: Timestamp, id: u64) -> Option<Command> {
+    let of = StandbyId { app, instance: 0 };
     let volumes = state.volumes_of_round(&of);
     let source = &volumes.first()?.agent;
     let to = state.agents.values().find(|agent| agent.is_up() && agent.info.id != *source)?;
