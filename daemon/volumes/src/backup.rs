@@ -20,7 +20,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::blocks::checksum;
+use crate::blocks::{boot, checksum};
 use crate::error::{Context, Error, Result};
 use crate::partial::{DATA, Partial};
 use crate::progress::Progress;
@@ -63,8 +63,7 @@ struct Saver<'a> {
     outbox: Outbox<'a>,
     clones: PathBuf,
     is_cloned: bool,
-    /// Differs after each boot. After a crash, a file can have its new content with its old times.
-    boot: Vec<u8>,
+    boot: u128,
     /// For each volume: see [`Pass::quiet_before`].
     quiet_before: Vec<i128>,
     passes: u32,
@@ -102,9 +101,8 @@ impl<'a> Saver<'a> {
         let outbox = Outbox::new(scratch.path.join(DATA), backup.names, plan.snapshot.clone(), plan.parts(), progress);
         let (clones, is_cloned) = (scratch.path.join("clones"), snapshot::has_reflinks(scratch).of_state()?);
         std::fs::create_dir(&clones).of_state()?;
-        let boot = std::fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_else(|_| tree::now().to_le_bytes().to_vec());
         let (volumes, quiet_before) = (backup.source.volumes, vec![i128::MIN; roots.len()]);
-        Ok(Self { volumes, roots, progress, plan, outbox, clones, is_cloned, boot, quiet_before, passes: 0 })
+        Ok(Self { volumes, roots, progress, plan, outbox, clones, is_cloned, boot: boot(), quiet_before, passes: 0 })
     }
 
     /// Makes passes, of which the last has the state of one moment.
@@ -177,7 +175,7 @@ impl<'a> Saver<'a> {
                 number: self.passes,
                 volume,
                 root: root.as_fd(),
-                epoch: checksum(0, &[&self.boot[..], self.volumes[volume].as_os_str().as_bytes()].concat()),
+                epoch: checksum(0, &[&self.boot.to_le_bytes()[..], self.volumes[volume].as_os_str().as_bytes()].concat()),
                 quiet_before: self.quiet_before[volume],
                 unchanged,
                 clones: is_cloned.then_some(self.clones.as_path()),

@@ -98,6 +98,12 @@ pub(crate) fn stamp(status: &Statx, other: u128) -> u128 {
     checksum(0, parts.map(u128::to_le_bytes).as_flattened())
 }
 
+/// Differs after each boot. After a crash, a file can have its new content with its old times, so no stamp of a volume may outlast one.
+pub(crate) fn boot() -> u128 {
+    let id = std::fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_else(|_| crate::tree::now().to_le_bytes().to_vec());
+    checksum(0, &id)
+}
+
 /// A list of stamps, sorted. What cannot be read is left out, so those files are compared.
 pub(crate) fn read_stamps(list: &Path) -> Vec<u128> {
     let Ok(mut list) = File::open(list).map(BufReader::new) else { return Vec::new() };

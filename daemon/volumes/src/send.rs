@@ -18,7 +18,7 @@ use rustix::fs::{self, FileType, OFlags, Statx};
 use rustix::io::Errno;
 
 use crate::attributes::Holder;
-use crate::blocks::{BLOCK_BYTES, Block, Blocks, identity, stamp};
+use crate::blocks::{BLOCK_BYTES, Block, Blocks, boot, identity, stamp};
 use crate::entry::Attributes;
 use crate::error::{Context, Result};
 use crate::extents::{Differences, XFS, share};
@@ -49,6 +49,8 @@ struct Sender<'a> {
     output: Output<'a>,
     progress: &'a Progress,
     seed: u64,
+    /// A part of each stamp.
+    boot: u128,
     /// Set in the last pass.
     unchanged: Option<Unchanged>,
     /// The stamps of files that were last changed before this time are reliable.
@@ -80,6 +82,7 @@ pub(crate) fn send_tree(
         output: Output::new(&mut writer, wire::BUFFER_BYTES),
         progress,
         seed: RandomState::new().hash_one(0),
+        boot: boot(),
         unchanged,
         quiet_before: i128::MIN,
         buffer: vec![0; BLOCK_BYTES],
@@ -132,7 +135,7 @@ impl Sender<'_> {
                 let shared = if status.stx_nlink > 1 { identity(status) } else { NONE };
                 let target = match tree::kind(status) {
                     FileType::RegularFile => {
-                        self.output.byte(wire::FILE).bytes(name).wide(shared).wide(stamp(status, NONE));
+                        self.output.byte(wire::FILE).bytes(name).wide(shared).wide(stamp(status, self.boot));
                         return self.output.number(status.stx_size).number(status.stx_blocks * 512).check().of_stream();
                     }
                     FileType::Symlink => match fs::readlinkat(directory, name, Vec::new()) {
@@ -229,7 +232,7 @@ impl Sender<'_> {
             unchanged.check(&tree::status(file, b"").cannot("read", path)?, path)?;
         }
         // From before the file was read, so a change since then alters it.
-        let stamp = if tree::changed_at(status) < self.quiet_before { stamp(status, NONE) } else { NONE };
+        let stamp = if tree::changed_at(status) < self.quiet_before { stamp(status, self.boot) } else { NONE };
         self.output.byte(wire::CLOSE).number(status.stx_size).wide(stamp).attributes(&attributes).check().of_stream()
     }
 
@@ -252,5 +255,25 @@ impl Sender<'_> {
             self.progress.wait_for_disk(|| file.sync_data()).cannot("sync", path)?;
         }
         Ok(is_shared)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+
+    use super::*;
+
+    #[test]
+    fn the_stamp_of_a_file_only_holds_for_one_boot() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = File::create(directory.path().join("row")).unwrap();
+        let ((stream, mut receiver), mut sent) = (UnixStream::pair().unwrap(), Vec::new());
+        receiver.write_all(&[wire::READY, wire::END]).unwrap();
+        send(directory.path(), true, &stream, &Progress::default()).unwrap();
+        stream.shutdown(std::net::Shutdown::Write).unwrap();
+        receiver.read_to_end(&mut sent).unwrap();
+        let expected = stamp(&tree::status(&file, b"").unwrap(), boot()).to_le_bytes();
+        assert!(sent.windows(expected.len()).any(|bytes| bytes == expected));
     }
 }
