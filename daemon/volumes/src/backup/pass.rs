@@ -7,7 +7,7 @@ use std::fs::File;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{self, FileType, OFlags, Statx};
+use rustix::fs::{FileType, OFlags, Statx};
 
 use super::cutter::{Cutter, Pace};
 use super::outbox::Outbox;
@@ -17,6 +17,7 @@ use crate::attributes::Holder;
 use crate::blocks::{checksum, stamp};
 use crate::entry::Attributes;
 use crate::error::{Context, Result};
+use crate::extents::share;
 use crate::heads::{self, Links};
 use crate::progress::Progress;
 use crate::tree::{self, Entry, Step, Unchanged, existing};
@@ -181,8 +182,9 @@ impl Member {
     fn clone_to(&self, root: BorrowedFd, volume: usize, clone: &Path, progress: &Progress) -> Result<Option<(Cloned, Statx)>> {
         let path = &self.path[..];
         let Some((file, _)) = tree::open_file(root, path, OFlags::RDONLY).cannot("open", path)? else { return Ok(None) };
-        let copy = progress.wait_for_disk(|| File::create(clone)).of_state()?;
-        if progress.wait_for_disk(|| fs::ioctl_ficlone(&copy, &file)).is_err() {
+        // What an earlier pass has cloned stays, so that the freeze only lasts for the extents that differ.
+        let copy = File::options().write(true).create(true).truncate(false).open(clone).of_state()?;
+        if !share(&file, &copy, progress).of_state()? {
             return Ok(None);
         }
         let attributes = Attributes::read(Holder::Open(file.as_fd()), &self.status, path)?;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use drover_volumes::{Backup, Batch, Error, ImportRules, Progress, Source, Stage};
 use drover_volumes::{back_up, check_archive, clean_up_snapshot, import, read_parts};
 
+use crate::disks::{BTRFS, Disk, XFS};
 use crate::trees::{assert_same, described, directory, make_varied, shell};
 
 const ANYTHING: ImportRules = ImportRules { size: None, is_privileged: true };
@@ -18,6 +19,8 @@ type Snapshot = BTreeMap<PathBuf, Vec<u8>>;
 /// The volume `data` with a task, and a repository that treats stubs as restic does.
 struct Node {
     directory: tempfile::TempDir,
+    /// Used in place of the directory.
+    disk: Option<Disk>,
     /// The id of each is its index. One that was forgotten is empty.
     snapshots: RefCell<Vec<Snapshot>>,
     restores: Cell<u32>,
@@ -32,7 +35,11 @@ struct Cost {
 
 impl Node {
     fn new() -> Self {
-        let node = Self { directory: directory(), snapshots: RefCell::default(), restores: Cell::new(0) };
+        Self::on(None)
+    }
+
+    fn on(disk: Option<Disk>) -> Self {
+        let node = Self { directory: directory(), disk, snapshots: RefCell::default(), restores: Cell::new(0) };
         shell(&node.at("task"), "echo 0 >cgroup.freeze; echo 'frozen 1' >cgroup.events");
         make_varied(&node.at("data"));
         node.write("head -c 13M /dev/urandom >large; mkdir many; head -c 20M /dev/urandom | split -b 20K -a 3 - many/");
@@ -40,7 +47,7 @@ impl Node {
     }
 
     fn at(&self, name: &str) -> PathBuf {
-        self.directory.path().join(name)
+        self.disk.as_ref().map_or_else(|| self.directory.path().join(name), |disk| disk.at(name))
     }
 
     fn write(&self, script: &str) {
@@ -192,6 +199,19 @@ fn a_backup_has_the_moment_of_its_freeze() {
     node.back_up(false, late).unwrap();
     node.assert_saved();
     assert_eq!(fs::read(node.at("data/new")).unwrap(), b"late\n");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn with_reflinks_the_freeze_brings_the_clones_of_large_files_up_to_date() {
+    for mkfs in [XFS, BTRFS] {
+        let node = Node::on(Some(Disk::new(mkfs, "rw", 600)));
+        node.write("for name in longer shorter replaced; do head -c 3000000 /dev/urandom >$name; done");
+        let late = "printf late | dd of=large bs=1M seek=5 conv=notrunc status=none; seq 90000 >>longer
+                    truncate -s 2000000 shorter; head -c 3000000 /dev/urandom >next; mv next replaced";
+        node.back_up(false, late).unwrap();
+        node.assert_saved();
+    }
 }
 
 #[test]
