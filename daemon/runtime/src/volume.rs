@@ -146,13 +146,13 @@ fn create(volume: &PlannedVolume) -> anyhow::Result<()> {
     // It may be a file system that an operator has mounted.
     fs::set_permissions(parent, std::os::unix::fs::PermissionsExt::from_mode(0o700))?;
     let old = fs::read(beside(directory, ".json")).ok().and_then(|old| serde_json::from_slice::<VolumeRecord>(&old).ok());
-    let was_standby = old.as_ref().is_some_and(|old| old.standby.is_some());
-    if was_standby {
+    let was_copy = old.as_ref().is_some_and(|old| old.standby.is_some() || old.is_kept);
+    if was_copy {
         // Even on a full disk: restored masters must not take what the task writes for an old copy.
         fs::remove_file(beside(directory, ".json"))?;
         fs::File::open(parent)?.sync_all()?;
     }
-    let is_current = !was_standby && old.as_ref().is_some_and(|old| *old == volume.record || !volume.is_own);
+    let is_current = !was_copy && old.as_ref().is_some_and(|old| *old == volume.record || !volume.is_own);
     let old = old.filter(|_| !is_current);
     for path in old.iter().flat_map(|old| &old.files).filter(|path| !volume.record.files.contains(path)) {
         if let Err(error) = leftovers::remove(directory, Path::new(path)) {
@@ -257,6 +257,7 @@ mod tests {
             size_bytes: None,
             files: Vec::new(),
             standby: None,
+            is_kept: false,
         };
         let directory = node.join("volumes").join(id).to_str().unwrap().to_owned();
         PlannedVolume {
@@ -282,6 +283,16 @@ mod tests {
         [true, false].into_iter().try_for_each(|is_new| create(&volume(node.path(), "a", is_new))).unwrap();
         assert!(node.path().join("volumes/a/row").exists());
         assert!(fs::read_to_string(node.path().join("volumes/a.json")).unwrap().contains("/db:data:0"));
+    }
+
+    #[test]
+    fn a_kept_copy_loses_its_mark_also_with_a_task_of_another_owner() {
+        let node = tempfile::tempdir().unwrap();
+        let (planned, directory) = (volume(node.path(), "a", true), node.path().join("volumes/a"));
+        create(&planned).unwrap();
+        write_record(&directory, &VolumeRecord { is_kept: true, ..planned.record.clone() });
+        create(&PlannedVolume { is_own: false, ..planned }).unwrap();
+        assert!(!fs::read_to_string(node.path().join("volumes/a.json")).unwrap().contains("isKept"));
     }
 
     #[test]

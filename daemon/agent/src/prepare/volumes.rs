@@ -172,7 +172,8 @@ impl Volumes {
             // Each task needs a view.
             _ if volume.is_shared => false,
             true => state(volume).is_some_and(|state| self.memory().prepared.get(&volume.record.id) == Some(&state)),
-            false => user == VolumeUser::OfImage && state(volume).is_some(),
+            // Before a write, the record must no longer say that the directory is a standby or a kept copy.
+            false => volume.is_read_only && user == VolumeUser::OfImage && state(volume).is_some(),
         };
         if disk_limit.is_none() && user != VolumeUser::OfAgent && volumes.iter().all(is_ready) {
             return Ok(());

@@ -663,6 +663,7 @@ impl Session {
         let agent = self.logic.agent();
         let changes = self.consensus.read(|state| {
             let mut changes = state.plan_found_rounds(agent, listed.unwrap_or_default());
+            changes.extend(state.plan_found_kept(agent, listed.unwrap_or_default()));
             changes.extend(state.plan_listing(agent, listed));
             changes
         });

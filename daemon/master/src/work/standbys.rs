@@ -146,6 +146,7 @@ fn order(state: &ClusterState, of: &StandbyId, round: &Round) -> Option<(Vec<Vol
             size_bytes: copy.size,
             files: Vec::new(),
             standby: Some(round.mark()),
+            is_kept: false,
         };
         Some(VolumeCopy {
             from: place_of(state.volumes.get(source)?),

@@ -317,6 +317,7 @@ pub(crate) fn place_of_copy(volume: &Volume, transfer: &Transfer) -> Place {
         size_bytes: volume.size,
         files: Vec::new(),
         standby: None,
+        is_kept: transfer.keeping.is_some(),
     };
     Place { agent: transfer.to.clone(), host: transfer.host.clone(), volume: id, record: Some(Box::new(record)) }
 }

@@ -21,8 +21,9 @@ pub(crate) fn list_directories(volumes: &Path) -> io::Result<Vec<Directory>> {
         let created_at = Timestamp(made.unwrap_or_default().as_millis().try_into().unwrap_or_default());
         let record = std::fs::read(volumes.join(format!("{id}.json"))).unwrap_or_default();
         let record = serde_json::from_slice::<VolumeRecord>(&record);
-        let (volume, group, standby) = record.map(|record| (record.volume, record.group, record.standby)).unwrap_or_default();
-        Some(Directory { id, volume, group, created_at, standby })
+        let (volume, group, standby, is_kept) =
+            record.map(|it| (it.volume, it.group, it.standby, it.is_kept)).unwrap_or_default();
+        Some(Directory { id, volume, group, created_at, standby, is_kept })
     });
     Ok(directories.take(DIRECTORIES_MAX).collect())
 }

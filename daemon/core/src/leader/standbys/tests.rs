@@ -144,7 +144,7 @@ impl Cluster {
             let (id, count) = text.split_once('/').map_or((*text, None), |(id, count)| (id, count.parse().ok()));
             let volume = if id.starts_with('v') { "/db:data:0" } else { "/db:wal:0" }.to_owned();
             let standby = count.map(|directories| RoundMark { begun_at: self.now, directories });
-            Directory { id: VolumeId::new(id), volume, group: "/".into(), created_at: self.now, standby }
+            Directory { id: VolumeId::new(id), volume, group: "/".into(), created_at: self.now, standby, is_kept: false }
         };
         let (agent, listed) = (AgentId::new(host), ids.iter().map(directory).collect_vec());
         let mut changes = self.state.plan_found_rounds(&agent, &listed);

@@ -12,6 +12,7 @@ use crate::model::tasks::image::{Container, ContainerKind, ImageSource};
 use crate::model::volumes::kept_data::{KeepChange, OFF};
 use crate::model::volumes::volume::{Volume, VolumeOwner, VolumeRequest};
 use crate::model::volumes::volume_change::VolumeChange;
+use crate::model::volumes::volume_copy::Directory;
 use crate::model::volumes::volume_transfer::Transfer;
 use crate::requests::{access, data_rollback};
 
@@ -442,5 +443,34 @@ fn a_system_with_reflinks_heals_by_default_and_never_fails_for_its_copy() {
         nodes.pass(320);
         assert_eq!(nodes.summary(), expected, "{has_reflinks} {keep_data:?}");
         assert_eq!(nodes.record().failed_rollout.is_some(), expected.starts_with("v1"));
+    }
+}
+
+#[test]
+fn after_a_restore_of_the_masters_only_a_copy_that_a_task_has_had_keeps_its_volume_waiting() {
+    for (is_in_backup, is_kept) in [(true, true), (false, true), (true, false), (false, false)] {
+        let mut nodes = Nodes::database();
+        let earlier = nodes.sim.state.clone();
+        nodes.deploy("v2", false);
+        let (volume, copy, at) = (nodes.volume(), nodes.sim.state.copies.all().next().unwrap().clone(), nodes.sim.now);
+        let mut state = if is_in_backup { nodes.sim.state.clone() } else { earlier };
+        state.apply(&Command::RecoverCluster { lost: Vec::new(), at }).result.unwrap();
+        let listed = [(&volume, false), (&copy, is_kept)].map(|(one, is_kept)| Directory {
+            id: one.id.clone(),
+            volume: one.to_string(),
+            group: "/".into(),
+            created_at: at,
+            standby: None,
+            is_kept,
+        });
+        for _ in 0..2 {
+            let mut changes = state.plan_found_kept(&volume.agent, &listed);
+            changes.extend(state.plan_listing(&volume.agent, Some(listed.as_slice())));
+            for change in changes {
+                state.apply(&Command::ChangeVolumes { change: Box::new(change), at }).result.unwrap();
+            }
+        }
+        assert!(state.copies.get(&copy.id).is_some() && state.copies.kept.is_empty(), "{is_in_backup} {is_kept}");
+        assert_eq!(state.copies.found.is_empty(), is_kept, "{is_in_backup}");
     }
 }

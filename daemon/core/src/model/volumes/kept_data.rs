@@ -13,7 +13,7 @@
 //! * What a return replaces stays as a copy. It has no end if an operator has asked for the return, because it has real writes.
 //! * Only a copy with a [`KeptCopy`] expires, and only while its volume is available and no rollout needs it.
 
-use crate::model::ids::{AppId, TaskId, VolumeId};
+use crate::model::ids::{AgentId, AppId, TaskId, VolumeId};
 use crate::model::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -125,6 +125,8 @@ pub enum KeepChange {
     ReturnData { app: AppId, version: Timestamp, set: String, is_automatic: bool },
     /// Discards a copy that has reached its end, or is one too many.
     ExpireCopy { volume: VolumeId },
+    /// An agent has listed a kept copy that the masters do not know. No task has had it, so it is superseded and not found.
+    FindCopy { agent: AgentId, volume: VolumeId, created_at: Timestamp },
 }
 
 impl DataGuard {
@@ -149,6 +151,7 @@ impl fmt::Display for KeepChange {
             Self::ForbidReturn { app, .. } => write!(f, "the data of {app} can no longer return by itself"),
             Self::ReturnData { app, set, .. } => write!(f, "{app} returns to the data of transfer {set}"),
             Self::ExpireCopy { volume } => write!(f, "the kept copy {volume} expires"),
+            Self::FindCopy { agent, volume, .. } => write!(f, "agent {agent} has the unknown kept copy {volume}"),
         }
     }
 }

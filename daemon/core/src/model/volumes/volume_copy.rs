@@ -57,6 +57,9 @@ pub struct Directory {
     /// Set for that of a standby, from the same record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<RoundMark>,
+    /// Whether `keepData` has made it and no task has started with it, from the same record.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_kept: bool,
 }
 
 impl Copies {

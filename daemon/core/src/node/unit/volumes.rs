@@ -82,6 +82,9 @@ pub struct VolumeRecord {
     /// Set for the directory of a standby, until a task starts with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<RoundMark>,
+    /// Set for a copy that `keepData` has made, until a task starts with it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_kept: bool,
 }
 
 /// The directory with the volumes of a node.
@@ -146,7 +149,15 @@ pub fn planned_volumes(spec: &TaskSpec, facts: &NodeFacts) -> Vec<PlannedVolume>
         let files = mounted.filter_map(|file| file.path.strip_prefix(&request.path)?.strip_prefix('/'));
         let (group, files) = (owner.group().to_string(), files.map(str::to_owned).collect_vec());
         Some(PlannedVolume {
-            record: VolumeRecord { id: bound.id.clone(), volume, group, size_bytes: request.size, files, standby: None },
+            record: VolumeRecord {
+                id: bound.id.clone(),
+                volume,
+                group,
+                size_bytes: request.size,
+                files,
+                standby: None,
+                is_kept: false,
+            },
             directory: volume_path(&facts.data_dir, &bound.id),
             path: request.path.clone(),
             is_own: request.is_own() && spec.owning_sidecar(request).is_none(),

@@ -71,7 +71,14 @@ fn cluster() -> ClusterState {
 }
 
 fn directory(id: &str, volume: &str) -> Directory {
-    Directory { id: VolumeId::new(id), volume: volume.into(), group: "/shop".into(), created_at: NOW, standby: None }
+    Directory {
+        id: VolumeId::new(id),
+        volume: volume.into(),
+        group: "/shop".into(),
+        created_at: NOW,
+        standby: None,
+        is_kept: false,
+    }
 }
 
 fn command(state: &ClusterState, step: &str) -> Command {

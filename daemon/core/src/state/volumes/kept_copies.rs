@@ -147,6 +147,7 @@ impl ClusterState {
                     .try_for_each(|copy| self.check_volume_change(&VolumeChange::Adopt { volume: copy.id.clone() }))
             }
             KeepChange::ExpireCopy { volume } => require(self.may_expire(volume)),
+            KeepChange::FindCopy { agent, volume, .. } => require(self.agents.contains_key(agent) && !self.is_id_taken(volume)),
         }
     }
 
@@ -162,6 +163,12 @@ impl ClusterState {
             }
             KeepChange::ForbidReturn { app, .. } => self.forbid_return(app),
             KeepChange::ReturnData { app, set, is_automatic, .. } => self.return_data(app, set, *is_automatic, events),
+            KeepChange::FindCopy { agent, volume, created_at } => {
+                let Some((original, node)) = self.volume_with_stem(volume).zip(self.agents.get(agent)) else { return };
+                let (id, agent, host) = (volume.clone(), agent.clone(), node.info.host.clone());
+                let copy = Volume { id, agent, host, created_at: *created_at, version: None, ..original.clone() };
+                self.supersede(copy);
+            }
             KeepChange::ExpireCopy { volume } => {
                 if let Some(copy) = self.copies.take(volume) {
                     report(&copy, VolumeEvent::CopyDeleted, events);

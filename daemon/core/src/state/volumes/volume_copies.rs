@@ -4,6 +4,7 @@ use super::standby_listings::rounds_in;
 use crate::model::cluster::ability::Ability;
 use crate::model::cluster::feature::Feature;
 use crate::model::ids::{AgentId, JobName, VolumeId};
+use crate::model::volumes::kept_data::KeepChange;
 use crate::model::volumes::volume::{VOLUMES_MAX, Volume, VolumeOwner};
 use crate::model::volumes::volume_change::VolumeChange;
 use crate::model::volumes::volume_copy::{DIRECTORIES_MAX, Directory, NAME_BYTES_MAX};
@@ -55,7 +56,7 @@ impl ClusterState {
         let rounds: BTreeSet<&str> = rounds_in(directories.unwrap_or_default()).map(|(id, ..)| id).collect();
         let is_standby = |id: &VolumeId| self.copies.get(id).is_none() && id.transfer().is_some_and(|it| rounds.contains(it));
         let unused = listed().filter(|one| one.id.as_str().len() <= NAME_BYTES_MAX && !self.is_directory_used(&one.id));
-        let unused = unused.filter(|one| !is_standby(&one.id));
+        let unused = unused.filter(|one| !is_standby(&one.id) && !self.is_unused_kept(agent, one));
         let copies = unused.filter_map(copy_in).take(self.room_for_copies()).collect_vec();
         // A disk was mounted late.
         let is_due = is_awaited || listed().any(|one| self.is_missing_on(agent, &one.id));
@@ -69,6 +70,26 @@ impl ClusterState {
             missing.extend(expected.map(|one| &one.id).filter(|id| !there.contains(id)).cloned());
         }
         (is_due || !copies.is_empty()).then(|| VolumeChange::RecordListing { agent: agent.clone(), copies, missing })
+    }
+
+    /// What the leader proposes for the [kept copies](crate::model::volumes::kept_data) that it does not know, before it
+    /// [records the listing](Self::plan_listing).
+    pub fn plan_found_kept(&self, agent: &AgentId, listed: &[Directory]) -> Vec<VolumeChange> {
+        let is_unknown = |one: &&Directory| {
+            one.id.as_str().len() <= NAME_BYTES_MAX && !self.is_directory_used(&one.id) && self.copies.get(&one.id).is_none()
+        };
+        let find =
+            |one: &Directory| KeepChange::FindCopy { agent: agent.clone(), volume: one.id.clone(), created_at: one.created_at };
+        let kept = listed.iter().take(DIRECTORIES_MAX).filter(|one| self.is_unused_kept(agent, one)).filter(is_unknown);
+        kept.map(find).map(VolumeChange::Keep).take(self.room_for_copies()).collect_vec()
+    }
+
+    /// Whether it is a kept copy of a known volume, and no task has started with it. Then it has no newer data, so no task waits for it.
+    fn is_unused_kept(&self, agent: &AgentId, directory: &Directory) -> bool {
+        directory.is_kept
+            && self.has(Feature::KeptData)
+            && self.volume_with_stem(&directory.id).is_some()
+            && self.copies.get(&directory.id).is_none_or(|known| known.agent == *agent)
     }
 
     pub(in crate::state) fn record_listing(&mut self, agent: &AgentId, copies: &[Volume], missing: &[VolumeId]) {
@@ -151,7 +172,7 @@ impl ClusterState {
     }
 
     /// The volume that has had this directory, or that a transfer has copied to it.
-    fn volume_with_stem(&self, id: &VolumeId) -> Option<&Volume> {
+    pub(super) fn volume_with_stem(&self, id: &VolumeId) -> Option<&Volume> {
         let (_, volume) = self.volumes.range::<VolumeId>(VolumeId::new(id.stem())..).next()?;
         (volume.id.stem() == id.stem()).then_some(volume)
     }
