@@ -8,7 +8,7 @@ use crate::model::time::Timestamp;
 use crate::model::volumes::kept_data::{DataOutcome, GuardStage, KeepChange, SETS_MAX};
 use crate::model::volumes::volume_change::{VolumeChange, VolumeConflict};
 use crate::model::volumes::volume_transfer::Transfer;
-use crate::state::{AppRecord, ClusterState, Command};
+use crate::state::{AppRecord, ClusterState, Command, KeptSet};
 use itertools::Itertools;
 
 /// What the data of an app means for the next step of its rollout.
@@ -33,11 +33,25 @@ pub fn command(change: KeepChange, at: Timestamp) -> Command {
 /// The commands that discard the copies that have reached their end, or are more than [`SETS_MAX`].
 pub fn expirations(state: &ClusterState, now: Timestamp) -> Vec<Command> {
     let sets = state.kept_sets(None);
-    let ranked = sets.chunk_by(|a, b| a.kept.app == b.kept.app).flat_map(|own| own.iter().enumerate());
+    let of_apps = sets.chunk_by(|a, b| a.kept.app == b.kept.app);
+    let ranked = of_apps.flat_map(|own| by_worth(state, own, now).into_iter().enumerate());
     let over = ranked.filter(|(rank, set)| *rank >= SETS_MAX || set.kept.until <= now).map(|(_, set)| set);
     // The copies of a set are only of use together.
     let over = over.filter(|set| set.copies.iter().all(|copy| state.may_expire(&copy.id)));
     over.flat_map(|set| &set.copies).map(|copy| command(KeepChange::ExpireCopy { volume: copy.id.clone() }, now)).collect_vec()
+}
+
+/// The sets of one app, those first that stay longest. When a migration is tried again and again, only the first set has none of its work.
+fn by_worth<'a, 'b>(state: &ClusterState, sets: &'a [KeptSet<'b>], now: Timestamp) -> Vec<&'a KeptSet<'b>> {
+    let code = |set: &KeptSet<'_>| {
+        state.apps.get(&set.kept.app)?.versions.get(&set.kept.version).filter(|_| set.is_usable() && set.kept.until > now)
+    };
+    let mut ranked = sets.iter().collect_vec();
+    if let Some(newest) = sets.first().filter(|_| sets.len() > SETS_MAX).and_then(code) {
+        let repeated = sets[1..].iter().map_while(code).take_while(|earlier| state.has_program_of(earlier, newest)).count();
+        ranked[1..=repeated].reverse();
+    }
+    ranked
 }
 
 /// What the copy of an app waits for or does, for `why`.

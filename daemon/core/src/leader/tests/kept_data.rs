@@ -474,3 +474,18 @@ fn after_a_restore_of_the_masters_only_a_copy_that_a_task_has_had_keeps_its_volu
         assert_eq!(state.copies.found.is_empty(), is_kept, "{is_in_backup}");
     }
 }
+
+#[test]
+fn attempts_at_a_migration_do_not_displace_the_data_from_before_the_first() {
+    let mut nodes = Nodes::shop();
+    nodes.end_migration();
+    for attempt in 1..=3 {
+        nodes.deploy("v3", false);
+        let task = nodes.sim.state.tasks.values().find(|task| task.is_migration()).unwrap().clone();
+        nodes.contents.get_mut(&nodes.volume().id).unwrap().push(format!("h{attempt}"));
+        nodes.sim.report(&task.agent, &task.id, task.seq + 1, TaskState::Failed);
+        nodes.pass(5);
+        nodes.expire(0);
+    }
+    assert_eq!(nodes.summary(), "v2: v1 m h1 h2 h3 | v1 m | v1 m h1 h2");
+}
