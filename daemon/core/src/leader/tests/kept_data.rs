@@ -211,13 +211,18 @@ fn data_only_returns_by_itself_if_the_new_version_has_certainly_never_been_ready
     const RETURNED: &str = "v1: v1 | v1 v2";
     const HELD: &str = "v2: v1 v2 | v1";
     #[rustfmt::skip]
-    let cases: [(&str, Operation, &str); 11] = [
+    let cases: [(&str, Operation, &str); 12] = [
         ("it only crashes", |_| {}, RETURNED),
         ("its node loses power", |it| it.end_next(true, |status| status.reason = Reason::Reboot), RETURNED),
         ("its agent has seen it ready", |it| it.end_next(false, |status| status.health.was_ready = true), HELD),
         ("it has run out of contact", |it| it.end_next(true, |_| {}), HELD),
         ("its end is unknown", |it| it.end_next(false, |status| status.state = TaskState::Lost), HELD),
         ("its volume is moved", Nodes::start_move, HELD),
+        ("its agent is downgraded", |it| {
+            let mut info = AgentInfo::clone(&it.sim.state.agents["b1"].info);
+            assert!(info.abilities.remove("local-copies"));
+            it.sim.apply(Command::AdmitAgent { info: Box::new(info), at: it.sim.now }).result.unwrap();
+        }, HELD),
         ("its repair fails too", |it| it.deploy("v3", true), "v1: v1 | v1 v2 v3"),
         ("its repair works", |it| it.deploy("v3", false), "v3: v1 v2 v3 | v1"),
         ("the old definition is applied", |it| it.deploy("v1", false), "v1: v1 v2 v1 | v1"),

@@ -51,10 +51,11 @@ impl ClusterState {
     }
 
     /// Whether the copies of a rollout are all there, and no move, import, restore or adoption has given their volumes other directories.
+    /// An agent that was downgraded would not remember that the new version has been ready.
     pub fn is_set_intact(&self, record: &AppRecord) -> bool {
         let has_source = |copy: &&Volume| {
             let source = self.copies.kept.get(&copy.id).and_then(|kept| self.volumes.get(kept.source.as_ref()?));
-            source.is_some_and(|volume| volume.agent == copy.agent && self.agents.contains_key(&volume.agent))
+            source.is_some_and(|volume| volume.agent == copy.agent && self.can_copy(volume))
         };
         let set = record.guard().and_then(|guard| self.usable_set(&record.app.id, guard.set.as_ref()?));
         set.is_some_and(|set| set.copies.iter().all(has_source))
@@ -72,7 +73,7 @@ impl ClusterState {
         volumes.into_iter().try_for_each(|volume| {
             self.check_agent_of(self.idle_volume(&volume.id)?)?;
             let (name, host) = (volume.to_string(), volume.host.clone());
-            if !self.agents.get(&volume.agent).is_some_and(|agent| agent.info.can(Ability::LocalCopies)) {
+            if !self.can_copy(volume) {
                 return Err(VolumeConflict::CannotCopy { host });
             }
             if self.is_available(volume) { Ok(()) } else { Err(VolumeConflict::NoDirectory { volume: name, host }) }
@@ -185,6 +186,10 @@ impl ClusterState {
         let Some(app) = keeping.filter(|_| has_failed).map(|keeping| keeping.app.clone()) else { return };
         let guard = self.guard_of(&app).filter(|guard| !guard.is_default);
         self.set_guard(&app, guard.map(|guard| DataGuard { stage: GuardStage::NotCopied(why.to_owned()), ..guard }));
+    }
+
+    fn can_copy(&self, volume: &Volume) -> bool {
+        self.agents.get(&volume.agent).is_some_and(|agent| agent.info.can(Ability::LocalCopies))
     }
 
     fn guard_of(&self, app: &AppId) -> Option<DataGuard> {
