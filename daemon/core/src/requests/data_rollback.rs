@@ -177,8 +177,12 @@ fn affected(state: &ClusterState, id: &AppId, set: &KeptSet<'_>) -> Vec<String> 
     for copy in set.copies.iter().unique_by(|copy| copy.owner.as_str()).take(NAMED_MAX) {
         let Some(owner) = state.apps.get(copy.owner.as_str()) else { continue };
         let name = &owner.app.id;
-        if state.volume_of(&copy.owner, copy.instance, &copy.name).is_some_and(|volume| volume.agent != copy.agent) {
+        let current = state.volume_of(&copy.owner, copy.instance, &copy.name);
+        if current.is_some_and(|volume| volume.agent != copy.agent) {
             warnings.push(format!("{name} returns to {}, which has the copy", copy.host));
+        }
+        if current.is_some_and(|volume| state.whole_round_of(volume).is_some()) {
+            warnings.push(format!("{name} has no standby until a new round has copied the returned data"));
         }
         let had = copy.version.and_then(|version| owner.versions.range(version..).next());
         if name != id && had.is_some_and(|(_, had)| !state.has_program_of(had, &owner.app)) {

@@ -10,6 +10,7 @@ use crate::model::cluster::reflinks::REFLINKS;
 use crate::model::ids::{GroupId, VolumeId};
 use crate::model::tasks::image::{Container, ContainerKind, ImageSource};
 use crate::model::volumes::kept_data::{KeepChange, OFF};
+use crate::model::volumes::standby::{Round, Standby, StandbyId};
 use crate::model::volumes::volume::{Volume, VolumeOwner, VolumeRequest};
 use crate::model::volumes::volume_change::VolumeChange;
 use crate::model::volumes::volume_copy::Directory;
@@ -493,4 +494,17 @@ fn attempts_at_a_migration_do_not_displace_the_data_from_before_the_first() {
         nodes.expire(0);
     }
     assert_eq!(nodes.summary(), "v2: v1 m h1 h2 h3 | v1 m | v1 m h1 h2");
+}
+
+#[test]
+fn a_return_gives_up_the_standby_of_the_replaced_data_and_warns_of_that() {
+    let mut nodes = Nodes::shop();
+    nodes.end_migration();
+    nodes.sim.connect("a1");
+    let (volume, now) = (nodes.volume(), nodes.sim.now);
+    let (of, round) = (StandbyId::of(&volume).unwrap(), Round::new("r", &[&volume], &nodes.sim.state.agents["a1"].info, now));
+    nodes.sim.state.standbys.insert(of.to_string(), Standby { whole: Some(round), ..Standby::new(of.clone(), now) });
+    assert_eq!(nodes.rollback().unwrap().1, ["/db has no standby until a new round has copied the returned data"]);
+    nodes.roll_back();
+    assert!(nodes.sim.state.standby(&of).unwrap().whole.is_none());
 }
