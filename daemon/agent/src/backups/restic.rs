@@ -7,7 +7,7 @@ use crate::prepare::transfers::{Running, socket_pair};
 use crate::prober::output::Output;
 use drover_api::restic::errors::{Fault, is_refused_expiry, is_retrying};
 use drover_api::restic::{Access, MASTERS_REPOSITORY, Repository};
-use drover_core::model::tasks::sandbox::{self, Manager};
+use drover_core::model::tasks::sandbox::{self, GUARD_CAPABILITY, Manager};
 use drover_core::node::unit::{EnvironmentFile, PropertyValue, SKELETON, exec, volumes_directory};
 use drover_systemd::RunResult;
 use drover_transport::client::error_chain;
@@ -38,9 +38,6 @@ const STOP_TIMEOUT_US: u64 = 10_000_000;
 
 /// CAP_DAC_OVERRIDE, for a mounted directory whose files all belong to one user.
 const FOR_DIRECTORY: u64 = 1 << 1;
-
-/// CAP_SYS_TTY_CONFIG, which no task can have. So a task that runs as root cannot read the environment in `/proc`.
-const GUARD: u64 = 1 << 26;
 
 /// Where restic sees the directory that it saves, in its own `/tmp`.
 const VIEW: &str = "/tmp/parts";
@@ -288,7 +285,7 @@ impl<'a> Restic<'a> {
             let directory = self.access.directory();
             let flags = ["NoNewPrivileges", "PrivateTmp", "PrivateDevices", "ProtectControlGroups", "ProtectKernelTunables"];
             let sandbox = [
-                ("CapabilityBoundingSet", V::U64(if directory.is_some() { GUARD | FOR_DIRECTORY } else { GUARD })),
+                ("CapabilityBoundingSet", V::U64(GUARD_CAPABILITY | if directory.is_some() { FOR_DIRECTORY } else { 0 })),
                 ("ProtectSystem", text("strict")),
                 ("ProtectHome", text(if self.access.address.starts_with("sftp:") { "read-only" } else { "yes" })),
                 ("ReadWritePaths", V::Texts(directory.map(str::to_owned).into_iter().collect())),

@@ -18,8 +18,8 @@ mod property;
 mod table;
 mod value;
 
-pub use capabilities::all_capabilities;
 pub(crate) use capabilities::is_capability_of_its_own;
+pub use capabilities::{GUARD_CAPABILITY, all_capabilities};
 pub use credentials::check_credential_path;
 pub(crate) use executable::allow_execution;
 pub(crate) use hidden::add as append;

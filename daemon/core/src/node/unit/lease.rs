@@ -12,7 +12,7 @@ use super::exec_start::exec;
 use super::facts::NodeFacts;
 use super::name::hash;
 use crate::model::ids::TaskId;
-use crate::model::tasks::sandbox::{self, Manager, PropertyValue};
+use crate::model::tasks::sandbox::{self, GUARD_CAPABILITY, Manager, PropertyValue};
 use crate::model::tasks::task::TaskSpec;
 use crate::model::time::Millis;
 use itertools::Itertools;
@@ -79,7 +79,7 @@ pub fn plan_lease(
     if is_system {
         properties.extend([
             ("OOMScoreAdjust", V::I32(-900)),
-            ("CapabilityBoundingSet", V::U64(0)),
+            ("CapabilityBoundingSet", V::U64(GUARD_CAPABILITY)),
             ("NoNewPrivileges", V::Bool(true)),
             ("ProtectSystem", text("strict")),
             ("RestrictAddressFamilies", V::Filter(true, vec!["AF_UNIX".to_owned()])),

@@ -28,6 +28,10 @@ pub(super) const CAPABILITIES: &[(&str, u32)] = &[
 /// Capabilities that only affect the task itself: low ports, and locked memory within its limit.
 pub(super) const CAPABILITIES_OF_ITS_OWN: &str = "CAP_NET_BIND_SERVICE CAP_NET_BROADCAST CAP_IPC_LOCK";
 
+/// The mask of CAP_SYS_TTY_CONFIG, which no task can have. drover gives it to its own units of root, because `/proc` opens the environment and
+/// the files of a process to each task of root that has all capabilities of that process.
+pub const GUARD_CAPABILITY: u64 = 1 << 26;
+
 /// Capabilities that no task may have, with their numbers and the reason.
 const CAPABILITIES_REFUSED: &[(&str, u32, &str)] = &[
     ("CAP_DAC_READ_SEARCH", 2, "opens any file by its number, past every mount of the sandbox"),

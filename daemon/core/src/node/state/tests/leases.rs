@@ -3,7 +3,7 @@
 use super::*;
 use crate::model::tasks::task::Reason;
 use crate::model::volumes::write_lease::WriteLease;
-use crate::node::unit::{PropertyValue, lease_unit_name};
+use crate::node::unit::{PropertyValue, lease_unit_name, plan_lease};
 
 const TERM: u64 = 60_000;
 
@@ -91,4 +91,13 @@ fn a_task_that_systemd_has_killed_for_its_lease_is_lost_and_has_not_failed() {
         let mut agent = restarted(killed.clone(), Some(end), TERM);
         assert_eq!((status(&agent), agent.take_lease_changes()), (expected, [(task(), None)].into()));
     }
+}
+
+/// Otherwise `/proc` would let such a task read the secrets of all tasks, and keep the program from ending the lease.
+#[test]
+fn the_unit_of_a_lease_has_a_capability_that_a_task_of_root_lacks() {
+    let mut spec = spec();
+    spec.options.write_lease = Some(WriteLease::new(Millis(TERM), spec.kill_grace));
+    let (_, properties) = plan_lease(&task(), &spec, &NodeFacts::example(), "/bin/droverd").unwrap();
+    assert!(properties.contains(&("CapabilityBoundingSet".to_owned(), PropertyValue::U64(1 << 26))));
 }
