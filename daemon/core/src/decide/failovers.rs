@@ -52,6 +52,8 @@ pub enum Obstacle {
     OldAgent,
     /// This task writes its volumes and was launched without a lease.
     NoLease(TaskId),
+    /// A drain has stopped it, and has left its volumes on the node. The last round may lack its last writes.
+    Drained,
     /// No round has been completed, or restored masters have only found one.
     NoRound,
     /// The last whole round was older than the [bound](age_max) when the node was lost.
@@ -109,6 +111,7 @@ pub fn plan<'a>(state: &'a ClusterState, of: &StandbyId) -> Option<Failover<'a>>
     let wait = leases.map(wait_for).fold(failover, Millis::max);
     let promotion = match unleased(state, of, agent) {
         Some(obstacle) => Err(obstacle),
+        None if agent.drain().is_some() && state.writers_of(of).next().is_none() => Err(Obstacle::Drained),
         None => promotion(state, of, lost_since, age_max(every, failover)),
     };
     Some(Failover { of: of.clone(), agent, lost_since, wait, promotion })

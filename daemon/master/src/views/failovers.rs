@@ -63,6 +63,7 @@ fn blocked(Failover { of, agent, lost_since, wait, promotion }: &Failover<'_>, n
                 "Start {host}. Or make sure that it is off, and promote the standby with `drover volumes promote {of} --force`."
             )
         }
+        Obstacle::Drained => format!("Start {host}, and resume it. Or promote the standby with `drover volumes promote {of}`."),
         Obstacle::TooOld { .. } => format!("Start {host}. Or accept the loss, with `drover volumes promote {of} --force`."),
         Obstacle::NoRound => format!("Start {host}. `drover why {}` has the other ways out.", of.app),
         Obstacle::Misfit(_) | Obstacle::Conflict(_) => format!("Start {host}, or remove that cause."),
@@ -119,6 +120,7 @@ fn cause(obstacle: &Obstacle, host: &str) -> String {
     match obstacle {
         Obstacle::OldAgent => format!("the drover on {host} is too old to enforce a lease"),
         Obstacle::NoLease(task) => format!("the task {task} writes its volumes, and was launched without a lease"),
+        Obstacle::Drained => format!("a drain of {host} has stopped it, and its standby may lack its last writes"),
         Obstacle::NoRound => "the masters have recorded no whole round of its standby".to_owned(),
         Obstacle::TooOld { age, max } => {
             format!("its standby was {} old when {host} was lost, and the limit is {}", span(*age), span(*max))

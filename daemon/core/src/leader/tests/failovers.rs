@@ -174,6 +174,23 @@ fn only_an_operator_promotes_what_is_unsafe_too_old_or_useless() {
 }
 
 #[test]
+fn an_instance_that_a_drain_has_stopped_waits_for_its_node() {
+    let mut sim = database(|_| {});
+    sim.drain("b1", Some(Millis::from_secs(1)));
+    sim.pass_with_decisions(5);
+    sim.settle();
+    assert!(sim.state.tasks.is_empty());
+    sim.lose_database();
+    assert_eq!(sim.seconds_until_failover(), None);
+    assert_eq!(failovers::plan(&sim.state, &instance()).unwrap().promotion, Err(Obstacle::Drained));
+
+    let mut sim = database(|_| {});
+    sim.drain("b1", Some(Millis::from_secs(3600)));
+    sim.lose_database();
+    assert_eq!(sim.seconds_until_failover(), Some(WAIT), "the node is lost before the instance has stopped");
+}
+
+#[test]
 fn no_lease_is_renewed_from_the_loss_of_its_node_until_its_return_or_after_a_failover() {
     let mut sim = database(|_| {});
     let task = sim.state.tasks.keys().next().unwrap().clone();
