@@ -106,3 +106,12 @@ with subtest("a restore with the newest key shows that it was saved"):
     write_file(n2, "/root/recovery.key", new_key)
     n2.succeed(f"{RESTORE} --rehearsal")
     eventually("no key is unsaved", lambda: not json.loads(n2.succeed("drover cluster rotate --status -o json")).get("hasUnsavedKey"))
+
+with subtest("the former key of another destination does not hinder a deletion"):
+    n1.succeed(f"mkdir {MOUNT}/next")
+    backups(f"init {MOUNT}/next")
+    backups("create /db")
+    made = generations("/db")
+    backups("delete /db --all --yes")
+    left = [one["at"] for found in ask("GET", "/drover/v1/backups?name=/db")["backups"] for one in found["generations"]]
+    assert made and not set(made) & set(left)

@@ -123,6 +123,12 @@ impl Remote {
         )))
     }
 
+    /// Whether the repository exists, and the password does not open it.
+    pub(super) async fn has_other_key(&self) -> bool {
+        let result = self.try_order(BackupOrder::Test { writes: false }).await;
+        matches!(result, Err(TransferError::Repository(Fault::WrongPassword, _)))
+    }
+
     /// As [`Self::list`], for a destination that may be gone.
     pub(crate) async fn open_and_list(&self) -> Result<Listing, String> {
         self.order(BackupOrder::Test { writes: false }).await?;

@@ -64,7 +64,12 @@ impl Backups {
                 continue;
             }
             let former = key.and_then(|id| vault.with_former(id));
+            // The first keys of all destinations give their repositories the same names, and former keys outlast their destination.
+            let may_be_foreign = known.is_empty() && former.as_ref().is_some_and(|former| former.key.suffix().is_empty());
             let remote = former.map_or_else(|| present.clone(), |former| present.beside(former.repository_of(subject)));
+            if may_be_foreign && remote.has_other_key().await {
+                continue;
+            }
             let Listing { mut backups, warning, .. } = remote.list_if_any(&vault).await?.without_foreign(&state);
             warning.map_or(Ok(()), Err)?;
             let exists = remote.unlock(false).await?;
