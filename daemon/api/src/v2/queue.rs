@@ -174,7 +174,7 @@ fn reasons(why: &[NoMatchReason]) -> Vec<&'static str> {
         // An unreachable agent makes no offers. Marathon's closest reason is maintenance.
         NoMatchReason::Unreachable | NoMatchReason::Cordoned | NoMatchReason::Tasks { .. } => "AgentMaintenance",
         // Mesos makes no offers beyond a quota. That what is free is for other roles is closest.
-        NoMatchReason::Role { .. } | NoMatchReason::Quota { .. } => "UnfulfilledRole",
+        NoMatchReason::Role { .. } | NoMatchReason::Quota { .. } | NoMatchReason::Offered => "UnfulfilledRole",
         NoMatchReason::Device { name, .. } if name == drover_core::model::tasks::device::GPUS => "InsufficientGpus",
         NoMatchReason::Constraint { .. }
         | NoMatchReason::DataElsewhere { .. }

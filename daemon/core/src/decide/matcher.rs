@@ -228,6 +228,8 @@ pub enum NoMatchReason {
         /// Whether its kill was requested. Otherwise the upgrade strategy keeps it.
         is_stopping: bool,
     },
+    /// It would fit with the resources that are offered to frameworks.
+    Offered,
     /// The free resources are reserved for other roles.
     Role {
         /// The roles the task may use.
@@ -663,6 +665,7 @@ impl std::fmt::Display for NoMatchReason {
             Self::OldInstance { is_stopping: false } => {
                 write!(f, "its own old instance holds what it needs, and upgradeStrategy keeps that until a new one is up")
             }
+            Self::Offered => write!(f, "offers to frameworks hold what it needs"),
             Self::Role { accepted } => {
                 let roles = accepted.iter().map(Role::as_str).collect_vec();
                 write!(f, "what is free is not for the accepted roles {}", roles.join(", "))

@@ -70,9 +70,10 @@ pub(super) fn name_old_instances<'a>(
     if reasons.values().any(|reasons| reasons.is_empty()) {
         return;
     }
-    // The check below does not know these two.
-    let has_other_cause =
-        |reason: &NoMatchReason| matches!(reason, NoMatchReason::Quota { .. } | NoMatchReason::PortsReleased { .. });
+    // The check below does not know these.
+    let has_other_cause = |reason: &NoMatchReason| {
+        matches!(reason, NoMatchReason::Quota { .. } | NoMatchReason::PortsReleased { .. } | NoMatchReason::Offered)
+    };
     for (agent, without) in reasons_for_app(state, app, &mut old.keys().filter_map(|id| state.agents.get(*id)), &is_old) {
         if let Some(reasons) = reasons.get_mut(&agent.info.id)
             && without.is_empty()

@@ -1,7 +1,7 @@
 //! The launch queue of the leader's last decision: instances and runs that wait for an agent. `GET /v2/queue` and `drover why`
 //! read it.
 
-use super::capacities::AgentCapacities;
+use super::capacities::{AgentCapacities, AgentCapacity};
 use super::crowding::Tried;
 use super::disks::Disks;
 use super::fetch_locations::FetchLocations;
@@ -135,9 +135,22 @@ impl LaunchQueue {
             }
             _ => true,
         };
-        let reasons = self.capacities.iter().filter(|(id, _)| is_candidate(id)).map(|(id, capacity)| {
+        let reasons_on = |id: &AgentId, capacity: &AgentCapacity| {
             let (free, free_task_count) = capacity.offered_to(&request.role, request.requirements.returning_to(id));
-            let mut reasons = no_match_reasons(&request.requirements, &request.counts, &capacity.agent, &free, free_task_count);
+            no_match_reasons(&request.requirements, &request.counts, &capacity.agent, &free, free_task_count)
+        };
+        let reasons = self.capacities.iter().filter(|(id, _)| is_candidate(id)).map(|(id, capacity)| {
+            let mut reasons = reasons_on(id, capacity);
+            // The leader rescinds offers for a task that fits without them, so what they hold counts as free.
+            if !reasons.is_empty()
+                && self.capacities.offered_of(id).is_some()
+                && let Some(without_offers) = self.capacities.without_offers(id)
+            {
+                reasons = reasons_on(id, &without_offers);
+                if reasons.is_empty() {
+                    reasons.push(NoMatchReason::Offered);
+                }
+            }
             name_network_reasons(state, false, &mut reasons);
             let is_reserved = || capacity.reserved_for(&request.role).contains(&request.requirements.scalars);
             let of_quota = quota_reason.iter().filter(|_| !is_reserved()).cloned();

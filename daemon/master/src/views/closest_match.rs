@@ -211,6 +211,7 @@ fn available_share(reason: &NoMatchReason) -> u128 {
         | NoMatchReason::Disk { wanted, free }
         | NoMatchReason::Device { wanted, free, .. }
         | NoMatchReason::Gpus { wanted, free } => (*wanted, *free),
+        NoMatchReason::Offered => return 1000,
         _ => return 0,
     };
     u128::from(free) * 1000 / u128::from(wanted.max(1))

@@ -610,6 +610,23 @@ fn a_framework_may_keep_an_offer_for_two_seconds_from_an_app_whose_role_has_a_la
     assert_eq!(cluster.instances_of("/web"), 1);
 }
 
+#[test]
+fn the_reason_for_a_waiting_app_names_offers_and_counts_their_resources_as_free() {
+    let too_large = NoMatchReason::Memory { wanted: 3 * GIB, free: 2 * GIB };
+    for (mem_bytes, expected) in [(GIB, NoMatchReason::Offered), (3 * GIB, too_large)] {
+        let mut cluster = Cluster::new(&[("a", 8, 8), ("b", 2, 2)]);
+        let all = Scalars { cpus_milli: 8000, mem_bytes: 8 * GIB, ..Scalars::default() };
+        cluster.put_app("/big", |app| (app.instances, app.resources) = (1, all));
+        cluster.settle();
+        cluster.subscribe(info("f", "*"));
+        cluster.pass(Millis(1000));
+        cluster.put_app("/web", |app| (app.instances, app.resources.mem_bytes) = (1, mem_bytes));
+        cluster.pass(Millis(500));
+        let key = LaunchKey::App(AppId::parse("/web").unwrap());
+        assert_eq!(cluster.scheduler.launch_queue().no_match_reasons(&cluster.state, &key)[&AgentId::new("b")], [expected]);
+    }
+}
+
 /// What each instance uses in the following tests: a quarter of an agent with 4 CPUs and 8 GiB.
 const QUARTER: Scalars =
     Scalars { cpus_milli: 1000, mem_bytes: 2 * GIB, disk_bytes: 0, gpus: 0, custom: CustomResources::NONE };

@@ -656,6 +656,7 @@ fn to_node_reason(reason: &NoMatchReason) -> NodeReason {
         NoMatchReason::DataElsewhere { .. } | NoMatchReason::DataHeld => "data",
         NoMatchReason::VolumeElsewhere { .. } | NoMatchReason::Volume(_) => "volume",
         NoMatchReason::OldInstance { .. } => "old-instance",
+        NoMatchReason::Offered => "offers",
         NoMatchReason::Role { .. } => "role",
         NoMatchReason::Cpus { .. } => "cpus",
         NoMatchReason::Memory { .. } => "mem",
