@@ -163,6 +163,24 @@ fn the_removal_of_a_node_only_warns_of_data_that_is_needed() {
 }
 
 #[test]
+fn a_drain_prints_each_warning_of_a_move_once() {
+    let server = Server::start();
+    let node = json!({"id": "n1", "name": "n1", "state": "up", "resources": {}, "used": {}, "tasks": 1, "systemd": 252, "bootId": "b"});
+    for route in ["GET /drover/v1/nodes", "POST /drover/v1/nodes/n1/cordon", "POST /drover/v1/nodes/n1/drain"] {
+        server.on(route, [ok(json!({"apiVersion": "drover/v1", "nodes": [node]}))]);
+    }
+    let warnings = ["/api depends on /db", "its host name changes"];
+    let db = json!({"app": "/db", "instances": 1, "immovable": 1, "remaining": 0, "minimum": 0, "warning": warnings[0]});
+    server.on("GET /drover/v1/nodes/n1/drain", [ok(json!({"apiVersion": "drover/v1", "node": "n1", "apps": [db]}))]);
+    server.on("GET /drover/v1/volumes", [ok(json!({"apiVersion": "drover/v1", "volumes": [volume("n1", json!({}))]}))]);
+    let started = json!({"apiVersion": "drover/v1", "volumes": [volume("n1", moving("copying"))], "warnings": warnings});
+    server.on("POST /drover/v1/volumes/v/move", [ok(started)]);
+    let outcome = run(&server, &["nodes", "drain", "n1", "--move-volumes", "--detach", "--yes"]);
+    outcome.expect(0, &[]);
+    assert_eq!(warnings.map(|warning| outcome.err.matches(warning).count()), [1, 1], "{}", outcome.err);
+}
+
+#[test]
 fn a_node_is_not_drained_if_its_volumes_cannot_be_moved() {
     let server = Server::start();
     let node = json!({"id": "n1", "name": "n1", "state": "up", "resources": {}, "used": {}, "tasks": 1, "systemd": 252, "bootId": "b"});

@@ -10,6 +10,7 @@ use crate::workloads::volumes::{self, moves, view};
 use drover_api::drover::{CordonState, DrainPreview, DrainRequest, MoveRequest, Node, NodeState, Volume, VolumeState};
 use drover_api::routes;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -50,7 +51,7 @@ pub(crate) async fn run(context: &CommandContext, args: DrainArgs) -> Result<Exi
         }
     }
     let (screen, deadline) = (&context.screen, text::millis(args.deadline));
-    let mut to_move = Vec::new();
+    let (mut to_move, mut printed) = (Vec::new(), BTreeSet::new());
     for node in &nodes {
         let others = nodes.iter().map(|other| &other.id).filter(|id| **id != node.id);
         let mut preview = context.client.read(routes::PreviewDrain::at(&node.id).with_all("with", others)).await?;
@@ -67,6 +68,9 @@ pub(crate) async fn run(context: &CommandContext, args: DrainArgs) -> Result<Exi
         // These move with their volumes, or else the drain does not start.
         let is_owner = |app: &str| there.iter().any(|volume| volume.app.as_deref() == Some(app) && !volume.is_orphaned);
         preview.apps.iter_mut().filter(|app| args.move_volumes && is_owner(&app.app)).for_each(|app| app.immovable = 0);
+        for app in &mut preview.apps {
+            app.warning = app.warning.take().filter(|warning| printed.insert(warning.clone()));
+        }
         screen.message(&describe(&preview, screen.err));
         if !there.is_empty() {
             let then = if args.move_volumes { "move first" } else { "stay here, unless you add --move-volumes" };
@@ -82,7 +86,7 @@ pub(crate) async fn run(context: &CommandContext, args: DrainArgs) -> Result<Exi
     };
     context.confirm(&what, args.yes)?;
     if !to_move.is_empty() {
-        move_volumes(context, &nodes, &to_move, args.detach).await.map_err(|failure| match failure.exit {
+        move_volumes(context, &nodes, &to_move, args.detach, printed).await.map_err(|failure| match failure.exit {
             Exit::Detached | Exit::NotPermitted => failure,
             _ => failure.because(format!("nothing is drained; {names}: cordoned until `drover nodes resume`")),
         })?;
@@ -107,7 +111,13 @@ pub(crate) async fn run(context: &CommandContext, args: DrainArgs) -> Result<Exi
 }
 
 /// Moves volumes to nodes that are not drained. The drain only starts afterwards, so that an instance whose move fails keeps running.
-async fn move_volumes(context: &CommandContext, nodes: &[&Node], volumes: &[Volume], detach: bool) -> Result<(), Failure> {
+async fn move_volumes(
+    context: &CommandContext,
+    nodes: &[&Node],
+    volumes: &[Volume],
+    detach: bool,
+    mut printed: BTreeSet<String>,
+) -> Result<(), Failure> {
     // Cordoning would end a drain that is in progress.
     for node in nodes.iter().filter(|node| node.cordon.is_none()) {
         context.client.call(routes::CordonNode::at(&node.id)).await?;
@@ -115,7 +125,7 @@ async fn move_volumes(context: &CommandContext, nodes: &[&Node], volumes: &[Volu
     let mut moving: Vec<Volume> = volumes.iter().filter(|volume| volume.transfer.is_some()).cloned().collect();
     for volume in volumes {
         if moving.iter().all(|other| other.id != volume.id) {
-            moving.extend(moves::start(context, &volume.id, &MoveRequest::default()).await?);
+            moving.extend(moves::start(context, &volume.id, &MoveRequest::default(), &mut printed).await?);
         }
     }
     if detach { Ok(()) } else { moves::wait(context, &moving).await.map(|_| ()) }
@@ -219,7 +229,9 @@ impl Wait<'_> {
         self.reason_at = Some(Instant::now());
         for (node, _) in &self.left {
             // Without a response, continue to wait.
-            if let Ok(preview) = self.context.client.read(routes::PreviewDrain::at(&node.id)).await {
+            if let Ok(mut preview) = self.context.client.read(routes::PreviewDrain::at(&node.id)).await {
+                // The warnings came before the confirmation.
+                preview.apps.iter_mut().for_each(|app| app.warning = None);
                 self.context.screen.message(&describe(&preview, self.context.screen.err));
             }
         }

@@ -9,6 +9,7 @@ use drover_api::drover::{MoveRequest, Volume, Volumes};
 use drover_api::routes;
 use futures_util::future::join_all;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Interval between two reads of a volume.
@@ -40,7 +41,7 @@ pub(super) async fn run(context: &CommandContext, args: MoveArgs) -> Result<(), 
         return screen.object(&reply.json, &reference, || format!("{reference} stays as it was, on {node}\n"));
     }
     let request = MoveRequest { to: args.to, dry_run: args.dry_run };
-    let mut volumes = start(context, &args.volume, &request).await?;
+    let mut volumes = start(context, &args.volume, &request, &mut BTreeSet::new()).await?;
     let is_waited_for = !args.detach && !args.dry_run;
     if is_waited_for {
         volumes = wait(context, &volumes).await?;
@@ -51,9 +52,15 @@ pub(super) async fn run(context: &CommandContext, args: MoveArgs) -> Result<(), 
     screen.object(&json!({"apiVersion": "drover/v1", "volumes": volumes}), &names.join("\n"), || arrived.collect())
 }
 
-/// Requests a move. Returns the volumes that move together.
-pub(crate) async fn start(context: &CommandContext, volume: &str, request: &MoveRequest) -> Result<Vec<Volume>, Failure> {
-    let Volumes { volumes, warnings, .. } = context.client.send(routes::MoveVolume::at(volume), request).await?.decode()?;
+/// Requests a move. Returns the volumes that move together. `printed`: the warnings that the command has printed so far.
+pub(crate) async fn start(
+    context: &CommandContext,
+    volume: &str,
+    request: &MoveRequest,
+    printed: &mut BTreeSet<String>,
+) -> Result<Vec<Volume>, Failure> {
+    let Volumes { volumes, mut warnings, .. } = context.client.send(routes::MoveVolume::at(volume), request).await?.decode()?;
+    warnings.retain(|warning| printed.insert(warning.clone()));
     crate::warning::warn(&context.screen, &warnings);
     if let Some(transfer) = volumes.first().and_then(|volume| volume.transfer.as_ref()) {
         let verb = if request.dry_run { "would move" } else { "moving" };
