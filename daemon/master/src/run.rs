@@ -163,6 +163,7 @@ async fn serve(
         tracker.spawn(socket.run(Arc::clone(&api), stop.clone()));
     }
     until_stop(Box::pin(ports.follow()));
+    until_stop(Box::pin(settings::watch_listeners(Arc::clone(&api))));
     tracker.spawn(scrape::count_leaders(consensus.clone(), stop.clone()));
     tracker.spawn(membership_status::report(consensus.clone(), stop.clone()));
     until_stop({

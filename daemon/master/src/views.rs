@@ -15,6 +15,7 @@ mod job_states;
 mod job_warnings;
 mod jobs;
 mod key_warnings;
+mod listen_warnings;
 mod masters;
 mod network;
 mod nodes;

@@ -82,9 +82,11 @@ with subtest("a master whose new port is taken keeps the former one"):
     second.wait_for_open_port(8443)
     [warning] = settings("set api_listen=0.0.0.0:8443")["warnings"]
     t.assertIn(f"no effect on master {second.name}: cannot listen", warning)
+    eventually("the status names that master", lambda: second.name in "".join(problems("api_not_listening")))
     t.assertEqual([responds(first, 8443), responds(first, 7070), responds(second, 7070)], [True, False, True])
     first.succeed("curl --silent --fail http://127.0.0.1:7070/ping")
     t.assertEqual(settings("unset api_listen")["warnings"], [])
+    t.assertEqual(problems("api_not_listening"), [])
     t.assertEqual([responds(first, 8443), responds(second, 7070)], [False, False])
 
 with subtest("nodes pull with the credentials of a secret"):

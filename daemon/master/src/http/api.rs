@@ -29,6 +29,7 @@ use drover_core::leader::LaunchQueue;
 use drover_core::state::ClusterState;
 use drover_history::History;
 use drover_pki::Credentials;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::{Mutex, Semaphore, watch};
@@ -68,6 +69,8 @@ pub(crate) struct Api {
     pub(crate) launch_queue: watch::Receiver<LaunchQueue>,
     pub(crate) config: Arc<MasterConfig>,
     pub(crate) listening: watch::Sender<Listening>,
+    /// For each master that has reported to this leader, the reason why it does not listen at the cluster's `api_listen`, if any.
+    pub(crate) listen_errors: watch::Sender<BTreeMap<String, Option<String>>>,
     pub(crate) secret_keys: Arc<SecretKeys>,
     pub(crate) deliveries: Arc<Deliveries>,
     pub(crate) acme: Arc<Acme>,
@@ -157,6 +160,7 @@ impl Api {
                 Arc::clone(&backups),
             )),
             listening: watch::Sender::new(Listening { address: config.api_listen, ..Listening::default() }),
+            listen_errors: watch::Sender::default(),
             planning: PlanningState::default(),
             loss_query_lock: Arc::default(),
             job_query_lock: Arc::default(),

@@ -81,6 +81,7 @@ kinds! {
     CopiesPileUp "copies_pile_up" IfItLasts,
     GrantMissing "grant_missing" IfItLasts,
     KeyMissing "key_missing" IfItLasts,
+    ApiNotListening "api_not_listening" IfItLasts,
     RotationPending "rotation_pending" IfItLasts,
     SecretsExposed "secrets_exposed" IfItLasts,
     MatchesNothing "matches_nothing" IfItLasts,

@@ -4,7 +4,7 @@ use super::app_states::{AppRow, AppStates};
 use super::job_states::JobStates;
 use super::problem_list::{Kind, Problems};
 use super::{backups, certificates, grants, job_warnings, key_warnings, masters, network, notifier_warnings};
-use super::{failovers, standbys, unmatched, waits};
+use super::{failovers, listen_warnings, standbys, unmatched, waits};
 use super::{operator_warnings, reserve_warnings, rotation, spread_warnings, usage_warnings, volume_warnings, warnings};
 use crate::clock;
 use crate::http::api::Api;
@@ -75,6 +75,10 @@ pub(super) fn add_of_leader(api: &Api, state: &ClusterState, now: Timestamp, pro
     standbys::add_problems(state, &|of, agent| api.standbys.failed_fetch(of, agent), now, problems);
     certificates::add(api, state, now, problems);
     rotation::add_problems(api, state, problems);
+    if state.settings.api_listen().is_some() {
+        let errors = api.listen_errors.borrow().clone();
+        listen_warnings::add(members.iter().map(|member| member.name.as_str()), &errors, problems);
+    }
     problems.add(Kind::KeyMissing, key_warnings::of_masters(api), Some);
     problems.add(Kind::NotifierFailing, notifier_warnings::of_notifiers(api), Some);
 }

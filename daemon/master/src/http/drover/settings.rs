@@ -25,14 +25,21 @@ use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// Path of the request for a [`Report`]. Its query is the leader's `api_listen`.
 pub(crate) const REPORT_PATH: &str = "/settings/v1";
 
 /// How long a master waits until it has acted on the leader's `api_listen`. The leader waits twice as long for the report.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// How often the leader asks for reports while the cluster has an `api_listen`.
+const REPORT_INTERVAL: Duration = Duration::from_secs(15);
+
+/// The `listen_error` of a master that has not acted on the leader's `api_listen` yet.
+const BEHIND: &str = "it has not caught up with the leader";
 
 const REPORT_BYTES_MAX: usize = 1 << 20;
 
@@ -50,9 +57,22 @@ struct Report {
 }
 
 pub(super) async fn show(api: &Api) -> Settings {
-    let (members, (_, state)) = (api.consensus.members(), api.consensus.copy());
-    let reports = join_all(members.iter().map(|member| ask(api, member, state.settings.api_listen()))).await;
-    describe(&state, &members.into_iter().map(|member| member.name).zip(reports).collect_vec())
+    let (_, state) = api.consensus.copy();
+    describe(&state, &ask_all(api, state.settings.api_listen()).await)
+}
+
+/// Keeps [`Api::listen_errors`] current while this master leads. Never returns.
+pub(crate) async fn watch_listeners(api: Arc<Api>) {
+    loop {
+        let is_leader = api.consensus.leadership().borrow().is_me;
+        let setting = api.consensus.read(|state| state.settings.api_listen());
+        if is_leader && setting.is_some() {
+            ask_all(&api, setting).await;
+        } else {
+            api.listen_errors.send_replace(BTreeMap::new());
+        }
+        sleep(REPORT_INTERVAL).await;
+    }
 }
 
 pub(super) async fn change(api: &Api, caller: &Caller, body: &[u8]) -> Result<Settings, ProblemResponse> {
@@ -91,8 +111,18 @@ async fn report(api: &Api, setting: Option<SocketAddr>) -> Report {
     let mut listening = api.listening.subscribe();
     let acted = async { listening.wait_for(|listening| listening.setting == setting).await.ok().map(|it| it.error.clone()) };
     let listen_error = timeout(REPORT_TIMEOUT, acted).await.ok().flatten();
-    let listen_error = listen_error.unwrap_or_else(|| Some("it has not caught up with the leader".to_owned()));
+    let listen_error = listen_error.unwrap_or_else(|| Some(BEHIND.to_owned()));
     Report { own_settings: api.config.own_settings.clone(), listen_error }
+}
+
+/// The name and the report of each master. Updates [`Api::listen_errors`].
+async fn ask_all(api: &Api, setting: Option<SocketAddr>) -> Vec<(String, Option<Report>)> {
+    let members = api.consensus.members();
+    let reports = join_all(members.iter().map(|member| ask(api, member, setting))).await;
+    let masters = members.into_iter().map(|member| member.name).zip(reports).collect_vec();
+    let errors = masters.iter().filter_map(|(name, report)| Some((name.clone(), report.as_ref()?.listen_error.clone())));
+    api.listen_errors.send_replace(errors.filter(|(_, error)| error.as_deref() != Some(BEHIND)).collect());
+    masters
 }
 
 /// `None`: the master does not respond, or is of a release without settings.
