@@ -22,7 +22,7 @@ pub(crate) fn check(documents: &Documents, plan: &Plan, force: bool) -> Result<(
 }
 
 fn losses(copy: &Varying, changes: &[PlannedChange]) -> Vec<String> {
-    let Varying { names, used, grouped, naming, overridden, variables } = copy;
+    let Varying { names, used, grouped, naming, overridden, variables, .. } = copy;
     let varying = || changes.iter().filter_map(|change| Some((change, names.get(&change.name)?)));
     let has_own = varying().any(|(change, _)| copy.is_own(&change.name));
     let mut telling = varying().filter(|(change, _)| !has_own || copy.is_own(&change.name)).peekable();

@@ -159,7 +159,12 @@ fn unleased(state: &ClusterState, of: &StandbyId, agent: &Agent) -> Option<Obsta
 }
 
 /// The round to promote if the node of the instance was lost at `lost_since`.
-fn usable_round<'a>(state: &'a ClusterState, of: &StandbyId, lost_since: Timestamp, max: Millis) -> Result<&'a Round, Obstacle> {
+fn usable_round<'a>(
+    state: &'a ClusterState,
+    of: &StandbyId,
+    lost_since: Timestamp,
+    max: Millis,
+) -> Result<&'a Round, Obstacle> {
     let whole = state.standby(of).and_then(|standby| standby.whole.as_ref());
     let round = whole.filter(|round| !round.is_found).ok_or(Obstacle::NoRound)?;
     let age = lost_since.since(round.at);

@@ -50,7 +50,7 @@ impl Leases {
         self.request_at = now + REQUEST_INTERVAL;
         let states = self.states(ledger, now).into_iter();
         let tasks = states.filter(|(_, state)| *state != LeaseState::Ended).map(|(id, _)| id).collect_vec();
-        (!tasks.is_empty()).then(|| Renewal { requested_at: Millis(now.as_millis() as u64), tasks })
+        (!tasks.is_empty()).then_some(Renewal { requested_at: Millis(now.as_millis() as u64), tasks })
     }
 
     /// Records the reply of a leader.

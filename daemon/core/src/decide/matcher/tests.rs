@@ -197,6 +197,7 @@ fn every_reason_is_told_at_once() {
             Privilege::Credential { path: "/run/secrets/db".into(), workload: "/web".into() },
         ],
         abilities: vec![Ability::HealthChecks],
+        way_out: None,
         store_paths: store_path(),
         preferred_agents: BTreeSet::new(),
         data_nodes: None,

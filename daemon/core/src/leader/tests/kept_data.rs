@@ -51,9 +51,9 @@ fn with_volume(app: &mut App) {
 impl Nodes {
     fn new(has_reflinks: bool, edit: impl FnOnce(&mut App)) -> Self {
         let mut nodes = Self { sim: Sim::new(&["b1"]), contents: BTreeMap::new(), is_stalled: false };
-        let mut info = nodes.sim.state.agents["b1"].info.clone();
+        let mut info = AgentInfo::clone(&nodes.sim.state.agents["b1"].info);
         info.abilities.extend(has_reflinks.then(|| REFLINKS.to_owned()));
-        nodes.sim.apply(Command::AdmitAgent { info: Box::new(AgentInfo::clone(&info)), at: nodes.sim.now }).result.unwrap();
+        nodes.sim.apply(Command::AdmitAgent { info: Box::new(info), at: nodes.sim.now }).result.unwrap();
         nodes.sim.put(edit);
         nodes.pass(1);
         nodes

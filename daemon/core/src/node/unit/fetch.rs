@@ -12,7 +12,7 @@ use super::plan::{describe, identifier, journal_fields, usec};
 use crate::model::cluster::secret::SecretRef;
 use crate::model::ids::TaskId;
 use crate::model::tasks::image::ImageSource;
-use crate::model::tasks::sandbox::PropertyValue;
+use crate::model::tasks::sandbox::{GUARD_CAPABILITY, PropertyValue};
 use crate::model::tasks::store_paths::{FETCH_TIMEOUT, StorePath};
 use crate::model::tasks::task::Workload;
 use itertools::Itertools;
@@ -182,7 +182,7 @@ pub fn plan_fetch(
         ("ExecStart", V::Exec { path: nix_store.to_owned(), argv }),
         ("Environment", V::Texts(vec!["NIX_REMOTE=daemon".to_owned()])),
         // The unit runs as root, because the daemon accepts the options above only from trusted users.
-        ("CapabilityBoundingSet", V::U64(0)),
+        ("CapabilityBoundingSet", V::U64(GUARD_CAPABILITY)),
         ("NoNewPrivileges", V::Bool(true)),
         ("PrivateDevices", V::Bool(true)),
         ("PrivateNetwork", V::Bool(true)),
@@ -228,7 +228,7 @@ mod tests {
         let (bash, hello) = (path('a', "bash"), path('a', "hello"));
         assert_eq!(argv[..3], ["/usr/bin/nix-store", "--realise", "--no-gc-warning"]);
         assert_eq!(argv[3 + 3 * OPTIONS.len()..], [bash, hello]);
-        assert_eq!(of("CapabilityBoundingSet"), Some(PropertyValue::U64(0)));
+        assert_eq!(of("CapabilityBoundingSet"), Some(PropertyValue::U64(GUARD_CAPABILITY)));
         let fields = ["DROVER_TASK=prod_web.1", "DROVER_FRAMEWORK=apps", "DROVER_APP=/prod/web"];
         assert_eq!(of("LogExtraFields"), Some(PropertyValue::ByteTexts(fields.map(|field| field.into()).to_vec())));
     }

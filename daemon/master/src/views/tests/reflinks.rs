@@ -7,8 +7,8 @@ use drover_core::model::cluster::agent::AgentInfo;
 use drover_core::model::cluster::reflinks::REFLINKS;
 use drover_core::model::ids::AppId;
 use drover_core::model::time::Millis;
+use drover_core::model::volumes::backup::BackupSubject;
 use drover_core::model::volumes::backup::{BackupFailure, BackupRecord};
-use drover_core::model::volumes::backup_subject::BackupSubject;
 use drover_core::model::volumes::volume::VolumeOwner;
 
 #[test]
