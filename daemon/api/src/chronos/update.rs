@@ -36,13 +36,21 @@ pub fn keep_own_members(
     let read = if kind == Kind::OnRequest { read_job(document, kind, now) } else { read };
     let shown = || drover_core::model::json::to_value(&shown::job(before, Version::Three));
     let has_own_operator = before.job.constraints.iter().any(|constraint| constraint.operator.counts_tasks());
-    let mut job = if has_own_operator && document["constraints"] == shown()["constraints"] {
+    let keeps_constraints = has_own_operator && document["constraints"] == shown()["constraints"];
+    let mut job = if keeps_constraints || !document["egress"].is_null() {
         let mut document = document.clone();
-        document["constraints"].take();
-        Job { constraints: before.job.constraints.clone(), ..read_job(&document, kind, now)? }
+        // Whether it can be enforced depends on the network, which the job only gets below.
+        document["egress"].take();
+        if keeps_constraints {
+            document["constraints"].take();
+        }
+        read_job(&document, kind, now)?
     } else {
         read?
     };
+    if keeps_constraints {
+        job.constraints.clone_from(&before.job.constraints);
+    }
     let mut options = (*before.job.options).clone();
     options.downloads.clone_from(&job.options.downloads);
     options.service.clone_from(&job.options.service);
@@ -50,12 +58,11 @@ pub fn keep_own_members(
         options.volumes.clone_from(&job.options.volumes);
     }
     job.resources.gpus = before.job.resources.gpus;
-    // The first reading has found no errors.
+    let mut errors = ValidationErrors::default();
     let reading = Reading::original(Dialect::Chronos);
-    options::read(&reading.root(document, String::new()), &mut job.resources, &mut options, &mut ValidationErrors::default());
+    options::read(&reading.root(document, String::new()), &mut job.resources, &mut options, &mut errors);
     options.secret_env.retain(|name, _| !job.env.contains_key(name));
     options.pull_secret = options.pull_secret.filter(|_| job.container.is_some());
-    let mut errors = ValidationErrors::default();
     if job.options.network.is_some() || document["container"]["network"].as_str().is_some_and(|name| !name.trim().is_empty()) {
         options.network = job.options.network.clone().map(|new| options.network.take().unwrap_or(new));
     }
