@@ -173,7 +173,7 @@ with subtest("a restore into another app warns if the copy can reach the outside
 with subtest("in a sealed cluster, no task gets out, and one that would does not start"):
     write_file(spare, "/root/recovery.key", key)
     spare.succeed(f"drover cluster init --agent --restore {MOUNT} --key-file /root/recovery.key --rehearsal --sealed")
-    apply(spare, options="--no-wait", apps=[app("/copy/host", None, cmd=trying("host"), network="host")])
+    apply(spare, options="--no-block", apps=[app("/copy/host", None, cmd=trying("host"), network="host")])
     apply(spare, apps=[app("/copy/open", None, cmd=trying("copy")), app("/copy/web", None, cmd=idle, egress=["internet"])])
     assert is_refused("/copy/web", PUBLIC, machine=spare)
     eventually("the open app is refused", lambda: f"{PRIVATE}:2525/tcp" in refused("/copy/open", spare))

@@ -79,7 +79,10 @@ impl Nodes {
     }
 
     fn step(&mut self) -> bool {
+        // A leader that has only just been elected fails no rollout.
+        let leading_since = self.sim.scheduler.leading_since;
         self.sim.new_leader();
+        self.sim.scheduler.leading_since = leading_since;
         let has_decided = self.sim.decide_and_apply();
         for task in self.sim.state.tasks.values().filter(|task| task.state == TaskState::Staging) {
             for id in task.spec.volume_ids() {
