@@ -8,6 +8,7 @@
 //! ```
 
 use crate::prepare::programs;
+use drover_core::model::tasks::sandbox::GUARD_CAPABILITY;
 use drover_core::node::unit::{PropertyValue, container_directory, exec};
 use drover_systemd::{RunResult, Systemd};
 use drover_transport::client::error_chain;
@@ -122,7 +123,7 @@ impl Collector {
             vec![
                 ("ExecStart", exec([droverd, "image", "--runtime", runtime, action].map(str::to_owned).into())),
                 // CAP_NET_ADMIN and CAP_NET_RAW, for iptables.
-                ("CapabilityBoundingSet", V::U64(1 << 12 | 1 << 13)),
+                ("CapabilityBoundingSet", V::U64(1 << 12 | 1 << 13 | GUARD_CAPABILITY)),
                 ("NoNewPrivileges", V::Bool(true)),
                 ("ProtectHome", text("yes")),
                 ("ProtectSystem", text("full")),

@@ -3,6 +3,7 @@
 use super::config::NetworkConfig;
 use super::daemons::{Daemon, identity, service};
 use crate::prepare::programs;
+use drover_core::model::tasks::sandbox::GUARD_CAPABILITY;
 use drover_core::node::unit::PropertyValue;
 use drover_network::{PROGRAMS, TUNNEL_LINK};
 use std::path::{Path, PathBuf};
@@ -48,7 +49,7 @@ pub(super) fn guard(config: &NetworkConfig, droverd: &str) -> Result<Daemon, Str
     let own = vec![
         ("Type", V::Text("exec".to_owned())),
         ("Environment", V::Texts(vec![format!("PATH={}", find("nft", config)?.with_file_name("").display())])),
-        ("CapabilityBoundingSet", V::U64(CAP_NET_ADMIN)),
+        ("CapabilityBoundingSet", V::U64(CAP_NET_ADMIN | GUARD_CAPABILITY)),
         ("RestrictAddressFamilies", families()),
     ];
     let properties =
@@ -67,7 +68,7 @@ pub(super) fn tunnel(config: &NetworkConfig) -> Result<Daemon, String> {
         ("Environment", V::Texts(vec!["LOG_LEVEL=error".to_owned()])),
         // While packets flow, Go's runtime sleeps for a few microseconds again and again. Fewer wake-ups leave a tenth more for packets.
         ("TimerSlackNSec", V::U64(250_000)),
-        ("CapabilityBoundingSet", V::U64(CAP_NET_ADMIN)),
+        ("CapabilityBoundingSet", V::U64(CAP_NET_ADMIN | GUARD_CAPABILITY)),
         ("RestrictAddressFamilies", families()),
         ("DevicePolicy", text("closed")),
         ("DeviceAllow", V::Pairs(vec![("/dev/net/tun".to_owned(), "rw".to_owned())])),

@@ -17,7 +17,7 @@ use crate::prepare::programs;
 use crate::prepare::store::{FetchLimits, run};
 use crate::streams::StreamOpener;
 use drover_core::model::cluster::secret::SecretRef;
-use drover_core::model::tasks::sandbox::{self, Manager};
+use drover_core::model::tasks::sandbox::{self, GUARD_CAPABILITY, Manager};
 use drover_core::model::tasks::task::{TaskSpec, TaskState};
 use drover_core::node::FetchOutcome;
 use drover_core::node::unit::{
@@ -381,8 +381,7 @@ impl Images {
         mut credentials: Vec<(String, String)>,
     ) -> BTreeMap<String, PropertyValue> {
         let Shared { node, droverd, facts, .. } = &*self.0;
-        let asked = [("CapabilityBoundingSet", "CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_FSETID"), ("RestrictSUIDSGID", "no")];
-        let asked = asked.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect::<BTreeMap<_, _>>();
+        let asked = BTreeMap::from([("RestrictSUIDSGID".to_owned(), "no".to_owned())]);
         let resolved = sandbox::resolve(&asked, Some("root"), Manager::System, facts.systemd);
         let mut properties = resolved.expect("these properties are valid").into_iter().collect::<BTreeMap<_, _>>();
         let hidden = [facts.runtime.as_str(), &facts.data_dir];
@@ -400,6 +399,8 @@ impl Images {
         argv.extend(arguments.map(str::to_owned));
         let own = [
             (name, PropertyValue::Texts(vec![path.to_string_lossy().into_owned()])),
+            // CAP_CHOWN, CAP_DAC_OVERRIDE, CAP_FOWNER and CAP_FSETID, for the files of layers.
+            ("CapabilityBoundingSet", PropertyValue::U64(0b1_1011 | GUARD_CAPABILITY)),
             ("StateDirectoryMode", PropertyValue::U32(0o700)),
             ("LoadCredential", PropertyValue::Pairs(credentials)),
             ("ExecStart", exec(argv)),
