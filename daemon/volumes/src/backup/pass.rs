@@ -76,7 +76,10 @@ impl Pass<'_, '_> {
             self.progress.step(|_| {});
             self.pace.check()?;
             self.unchanged.map_or(Ok(()), |unchanged| unchanged.check(entry.status, entry.path))?;
-            let member = |first| Member { path: entry.path.to_vec(), status: *entry.status, first };
+            // With the real time of access, a file that was only read would make a new part whenever its group is read again.
+            let mut status = *entry.status;
+            status.stx_atime = status.stx_mtime;
+            let member = |first| Member { path: entry.path.to_vec(), status, first };
             match (&step, tree::kind(entry.status)) {
                 // tar has no sockets, and the program that listens on one creates it.
                 (Step::Leave(_), _) | (_, FileType::Socket) => Ok(()),

@@ -191,6 +191,17 @@ fn only_the_changed_piece_of_a_large_file_is_uploaded() {
 }
 
 #[test]
+fn times_of_access_make_no_new_parts() {
+    let node = Node::new();
+    node.back_up(false, ":").unwrap();
+    // This changes their stamps, so they are read again, as all files are after a boot.
+    node.write("touch -a -h -d 2002-02-02 large many many/aab out");
+    let cost = node.back_up(false, ":").unwrap();
+    assert!(cost.read > 13 << 20 && cost.uploaded == 0, "{cost:?}");
+    node.assert_saved();
+}
+
+#[test]
 fn a_backup_has_the_moment_of_its_freeze() {
     let node = Node::new();
     let_files_age();
