@@ -50,7 +50,7 @@ pub struct Backup<'a> {
     pub names: &'a [String],
     /// The file in which the node keeps what the last backup has. On the file system of the snapshot.
     pub saved: &'a Path,
-    /// Whether it ignores that file, and so reads everything.
+    /// Whether it removes that file, and so reads everything.
     pub is_full: bool,
 }
 
@@ -77,7 +77,11 @@ struct Saver<'a> {
 pub fn back_up(backup: &Backup, upload: Upload, announce: &dyn Fn(Stage), progress: &Progress) -> Result<()> {
     let Backup { source, names, saved, is_full } = backup;
     let roots = source.open()?;
-    let (mut earlier, mut is_repeated) = ((!is_full).then(|| Plan::read(saved, names)).flatten(), false);
+    if *is_full {
+        // Its snapshot may be corrupt, so no later backup may build on it, even if this one cannot replace the file.
+        tree::remove_tree(saved).of_state()?;
+    }
+    let (mut earlier, mut is_repeated) = (Plan::read(saved, names), false);
     loop {
         let scratch = progress.wait_for_disk(|| Partial::for_snapshot(source.snapshot.to_owned()))?;
         let mut saver = Saver::new(backup, &roots, &scratch, earlier.take().unwrap_or_else(Plan::empty), progress)?;
@@ -89,7 +93,11 @@ pub fn back_up(backup: &Backup, upload: Upload, announce: &dyn Fn(Stage), progre
         // A volume that was deleted since it was opened would look empty.
         let reached = saver.reach_one_moment(source, upload, &announce).and_then(|()| source.open());
         match reached.and_then(|_| saver.finish(upload)) {
-            Ok(()) => return saver.plan.write(saved, &scratch.path.join("saved"), names),
+            Ok(()) => {
+                // The backup is complete. With an outdated file, or without one, the next backup only reads more.
+                saver.plan.write(saved, &scratch.path.join("saved"), names).ok();
+                return Ok(());
+            }
             Err(_) if saver.outbox.is_stale && !is_repeated => is_repeated = true,
             Err(error) => return Err(error),
         }

@@ -251,6 +251,15 @@ fn what_the_node_remembers_can_only_make_a_backup_slower() {
 }
 
 #[test]
+fn an_uploaded_backup_counts_although_the_node_cannot_remember_it() {
+    let node = Node::new();
+    node.back_up(false, ":").unwrap();
+    // `mkdir` also fails if a full backup has kept the former file. No rename replaces a directory with a file.
+    node.back_up(true, "mkdir ../data.saved; echo newer >many/aab").unwrap();
+    node.assert_saved();
+}
+
+#[test]
 fn a_restore_notices_a_part_that_is_wrong_or_missing() {
     let node = Node::new();
     node.back_up(false, ":").unwrap();
