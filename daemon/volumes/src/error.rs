@@ -2,6 +2,10 @@
 
 use std::io::{self, ErrorKind};
 
+/// A part of each error that reflinks would have prevented. Masters recognise such errors by it, also those of earlier releases, so it must
+/// not change.
+pub const WITH_REFLINKS: &str = "XFS or Btrfs";
+
 /// Why a transfer has stopped.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {

@@ -61,7 +61,7 @@ mod tree;
 mod wire;
 
 pub use cp::{pack, unpack, unpack_copy_of};
-pub use error::Error;
+pub use error::{Error, WITH_REFLINKS};
 #[cfg(target_os = "linux")]
 pub use {
     backup::{Backup, Batch, Upload, back_up, read_parts},

@@ -31,7 +31,7 @@ use crate::partial::{DATA, Partial, check_snapshot_room};
 use crate::progress::Progress;
 use crate::receive::{Content, KNOWN_NEXT, read_hello, receive_tree};
 use crate::send::{Peer, send_tree};
-use crate::snapshot::{Source, Stage, directories, fill, has_reflinks};
+use crate::snapshot::{Source, Stage, directories, fill, has_reflinks, remedy_for_reflinks};
 use crate::tree::{self, Unchanged};
 use crate::wire::{self, NONE};
 
@@ -161,8 +161,8 @@ fn expect(stream: &UnixStream, message: u8) -> Result<()> {
 }
 
 fn require_reflinks(copy: &Partial) -> Result<()> {
-    let reason = "the file system of the volumes has no reflinks, which a standby needs: keep them on XFS or Btrfs";
-    if has_reflinks(copy).of_state()? { Ok(()) } else { Err(Error::Failed(reason.to_owned())) }
+    let reason = format!("the file system of the volumes has no reflinks, which a standby needs: {}", remedy_for_reflinks());
+    if has_reflinks(copy).of_state()? { Ok(()) } else { Err(Error::Failed(reason)) }
 }
 
 /// The mark and the tree of the kept snapshot. Without one that can be read, all files are compared.

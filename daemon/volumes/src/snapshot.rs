@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use crate::error::{Context, Error, Result};
+use crate::error::{Context, Error, Result, WITH_REFLINKS};
 use crate::partial::Partial;
 use crate::progress::Progress;
 use crate::receive::{Content, first_cause, keep_known, read_hello, receive_tree};
@@ -279,9 +279,16 @@ fn too_slow(source: &Source) -> Error {
     ))
 }
 
+/// What gives a node reflinks.
+pub(crate) fn remedy_for_reflinks() -> String {
+    format!("put the volumes on {WITH_REFLINKS} with `drover node volume-file SIZE` on their node")
+}
+
 fn remedies(is_cloned: bool) -> String {
-    let reflinks =
-        if is_cloned { "" } else { "keep volumes on XFS or Btrfs, where a snapshot needs little time and space, or " };
+    let reflinks = match is_cloned {
+        true => String::new(),
+        false => format!("{}, so that a snapshot needs little time and space, or ", remedy_for_reflinks()),
+    };
     format!(
         "{reflinks}stop the tasks first; backups can also use a `cmd` or a higher `maxFreeze` (docs/reference/backups.md#snapshots)"
     )
@@ -290,6 +297,14 @@ fn remedies(is_cloned: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_node_without_reflinks_names_them_and_their_command() {
+        for is_cloned in [false, true] {
+            let text = remedies(is_cloned);
+            assert_eq!([WITH_REFLINKS, "drover node volume-file"].map(|part| text.contains(part)), [!is_cloned; 2], "{text}");
+        }
+    }
 
     #[test]
     fn passes_are_repeated_until_one_is_short_or_they_stop_getting_shorter() {

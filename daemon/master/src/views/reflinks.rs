@@ -5,13 +5,11 @@ use drover_core::model::cluster::agent::AgentInfo;
 use drover_core::model::volumes::backup::BackupSubject;
 use drover_core::model::volumes::volume::{Volume, VolumeOwner};
 use drover_core::state::ClusterState;
+use drover_volumes::WITH_REFLINKS;
 use itertools::Itertools;
 
 /// Maximum number of apps that are named for one node.
 const APPS_MAX: usize = 20;
-
-/// Agents of all releases name this remedy when a snapshot has failed that reflinks would have made shorter or smaller.
-const REMEDY_OF_SNAPSHOTS: &str = "XFS or Btrfs";
 
 /// The apps with a task on a node whose volumes there need the reflinks that it lacks.
 pub(super) fn needed_on(state: &ClusterState, node: &AgentInfo) -> Vec<String> {
@@ -39,7 +37,5 @@ pub(crate) fn missed_by_backups<'a>(state: &'a ClusterState, app: &App) -> Vec<&
 fn has_failed_backup(state: &ClusterState, app: &App, volume: &Volume) -> bool {
     let subject = BackupSubject::Instance { owner: volume.owner.clone(), instance: volume.instance };
     let failure = state.backups.record_of(&subject).and_then(|record| record.failure.as_ref());
-    !app.backup.is_off
-        && app.backup.command.is_none()
-        && failure.is_some_and(|failure| failure.why.contains(REMEDY_OF_SNAPSHOTS))
+    !app.backup.is_off && app.backup.command.is_none() && failure.is_some_and(|failure| failure.why.contains(WITH_REFLINKS))
 }
