@@ -256,7 +256,7 @@ async fn grow(layout: &Layout, size: Size) -> io::Result<()> {
 async fn recover(context: &CommandContext, layout: &Layout) -> io::Result<Place> {
     if Place::of(layout)? == Place::Unmounted {
         files::prepare_mount(layout)?;
-        mounts::mount(&layout.file, &layout.volumes).await?;
+        mounts::mount_with_large_sectors(&layout.file, &layout.volumes).await?;
     }
     let place = Place::of(layout)?;
     match &place {

@@ -99,6 +99,9 @@ with subtest("after one after the commit, they are in the file"):
     assert node()["hasReflinks"] and 250 << 20 < node()["resources"]["diskBytes"] < 400 << 20, node()
     assert re.search("volumes +have reflinks", n1.execute("drover doctor")[1])
 
+with subtest("its only loop device has sectors that bypass the cache on every disk, and vanishes with the mount"):
+    assert n1.succeed(f"losetup --associated {FILE} --noheadings --output LOG-SEC,DIO,AUTOCLEAR").split() == ["4096", "1", "1"]
+
 with subtest("fstrim takes no blocks from the file"):
     n1.execute(f"fstrim {VOLUMES}")
     assert has_all_its_blocks()

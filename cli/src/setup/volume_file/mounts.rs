@@ -45,6 +45,17 @@ pub(super) async fn mount(file: &Path, point: &Path) -> io::Result<()> {
     run("mount", &["--types=xfs", "--options=loop,prjquota"], &[file, point]).await
 }
 
+/// The same, from a loop device with sectors of 4 KiB, which can also bypass the cache of a disk with such sectors. `mount` cannot set
+/// their size, and neither can anything while the device is mounted. But `mount` uses a device that the file has already.
+pub(super) async fn mount_with_large_sectors(file: &Path, point: &Path) -> io::Result<()> {
+    // After a failure, `mount` makes a device with small sectors. The caller warns if that cannot bypass the cache.
+    let device = output_of("losetup", &["--find", "--show", "--nooverlap", "--sector-size=4096"], &[file]).await;
+    let mounted = mount(file, point).await;
+    let Ok(device) = device else { return mounted };
+    // The kernel defers this until the device is unmounted.
+    mounted.and(run("losetup", &["--detach", &device], &[]).await)
+}
+
 pub(super) async fn unmount_below(directory: &Path) -> io::Result<()> {
     for point in below(directory)? {
         run("umount", &[], &[point.as_path()]).await?;
@@ -54,10 +65,14 @@ pub(super) async fn unmount_below(directory: &Path) -> io::Result<()> {
 
 /// Runs a program with options and paths.
 pub(super) async fn run(name: &str, options: &[&str], paths: &[&Path]) -> io::Result<()> {
+    output_of(name, options, paths).await.map(drop)
+}
+
+async fn output_of(name: &str, options: &[&str], paths: &[&Path]) -> io::Result<String> {
     let program = find(name).ok_or_else(|| io::Error::other(format!("{name} is not installed")))?;
     let paths: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
     let words: Vec<&str> = options.iter().copied().chain(paths.iter().map(String::as_str)).collect();
-    service::run(&program.to_string_lossy(), &words).await.map(drop).map_err(io::Error::other)
+    service::run(&program.to_string_lossy(), &words).await.map_err(io::Error::other)
 }
 
 /// The path of a program. After `su`, the `PATH` of root lacks `sbin`.
