@@ -75,8 +75,21 @@ impl Partial {
         match all.len() {
             0 => Ok(None),
             missing if missing == volumes.len() => Ok(Some(all)),
-            _ => Err(Error::Failed("an earlier attempt has made only some directories of the copy".to_owned())),
+            _ => Err(only_some()),
         }
+    }
+
+    /// Gives the remaining volumes of one moment their names, if an earlier attempt was interrupted between its renames. It has synced all
+    /// trees before the first. Must precede [`Partial::of_one_moment`], which creates an empty tree where there is none.
+    pub(crate) fn publish_remaining(volumes: &[PathBuf]) -> Result<()> {
+        let (named, remaining): (Vec<&PathBuf>, Vec<&PathBuf>) = volumes.iter().partition(|volume| volume.exists());
+        if named.is_empty() {
+            return Ok(());
+        }
+        if !remaining.iter().all(|volume| volume.with_added_extension("partial").join(DATA).exists()) {
+            return Err(only_some());
+        }
+        remaining.into_iter().try_for_each(|volume| Self::of(volume)?.map_or(Ok(()), |partial| partial.publish(volume)))
     }
 
     pub(crate) fn with_reserve(self) -> Self {
@@ -162,6 +175,10 @@ fn check_reserve(bytes: u64, free: u64, size: u64) -> Result<()> {
         reserve.div_ceil(1 << 20),
         free >> 20
     )))
+}
+
+fn only_some() -> Error {
+    Error::Failed("an earlier attempt has made only some directories of the copy".to_owned())
 }
 
 /// Persists the name of the volume, and removes the directory in which it was made.

@@ -50,9 +50,16 @@ fn a_copy_of_one_moment_is_made_once_and_never_from_two_moments() {
         assert_eq!(copies.each_ref().map(|copy| fs::read_to_string(copy.join("row")).unwrap()), ["at the freeze"; 2]);
         assert_eq!(directory.path().read_dir().unwrap().count(), 4);
     }
+    // As after a power failure between the renames.
+    shell(&at("log--1.partial"), "mv ../log--1 data");
+    assert_eq!(copy(), Ok(()));
+    assert_eq!(fs::read_to_string(copies[1].join("row")).unwrap(), "at the freeze");
+    assert_eq!(directory.path().read_dir().unwrap().count(), 4);
     fs::remove_dir_all(&copies[1]).unwrap();
-    assert_eq!(copy(), Err(Error::Failed("an earlier attempt has made only some directories of the copy".into())));
-    assert!(!copies[1].exists());
+    for _ in 0..2 {
+        assert_eq!(copy(), Err(Error::Failed("an earlier attempt has made only some directories of the copy".into())));
+        assert!(!copies[1].exists());
+    }
 }
 
 #[test]
