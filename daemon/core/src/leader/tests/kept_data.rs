@@ -10,7 +10,7 @@ use crate::model::cluster::reflinks::REFLINKS;
 use crate::model::ids::{GroupId, VolumeId};
 use crate::model::tasks::image::{Container, ContainerKind, ImageSource};
 use crate::model::volumes::kept_data::{KeepChange, OFF};
-use crate::model::volumes::standby::{Round, Standby, StandbyId};
+use crate::model::volumes::standby::{Round, Standby, StandbyId, StandbyPolicy, StandbyStep};
 use crate::model::volumes::volume::{Volume, VolumeOwner, VolumeRequest};
 use crate::model::volumes::volume_change::VolumeChange;
 use crate::model::volumes::volume_copy::Directory;
@@ -510,4 +510,30 @@ fn a_return_gives_up_the_standby_of_the_replaced_data_and_warns_of_that() {
     assert_eq!(nodes.rollback().unwrap().1, ["/db has no standby until a new round has copied the returned data"]);
     nodes.roll_back();
     assert!(nodes.sim.state.standby(&of).unwrap().whole.is_none());
+}
+
+#[test]
+fn a_round_is_due_after_a_migration_even_if_one_was_in_progress() {
+    for is_in_progress in [false, true] {
+        let mut nodes = Nodes::shop();
+        nodes.sim.connect("a1");
+        let policy = StandbyPolicy { every: Millis::from_secs(600), failover: None };
+        nodes.sim.state.apps.get_mut("/db").unwrap().app.standby = Some(policy);
+        let (volume, now) = (nodes.volume(), nodes.sim.now);
+        let change = |step| VolumeChange::ChangeStandby { of: StandbyId::of(&volume).unwrap(), step };
+        let due = |it: &Nodes| crate::leader::standbys::due(&it.sim.state, &BTreeSet::new(), &|_| true, it.sim.now).len();
+        let round = Round::new("r", &[&volume], &nodes.sim.state.agents["a1"].info, now);
+        let complete = change(StandbyStep::Complete { round: round.id.clone(), moment: now, empty: Vec::new() });
+        assert!(nodes.propose(change(StandbyStep::Begin(round))));
+        if is_in_progress {
+            nodes.end_migration();
+            assert_eq!(due(&nodes), 0);
+            assert!(nodes.propose(complete));
+        } else {
+            assert!(nodes.propose(complete));
+            assert_eq!(due(&nodes), 0);
+            nodes.end_migration();
+        }
+        assert_eq!(due(&nodes), 1, "{is_in_progress}");
+    }
 }

@@ -58,7 +58,7 @@ pub struct StandbyId {
 pub struct Standby {
     /// Its instance.
     pub id: StandbyId,
-    /// When the last round was tried, or the last whole one was given up.
+    /// When the last round was tried, or the last whole one was given up. A migration sets it to zero, which makes the next round due.
     pub tried_at: Timestamp,
     /// Since when it should have a whole round.
     pub since: Timestamp,

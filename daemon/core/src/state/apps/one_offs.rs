@@ -288,11 +288,13 @@ impl ClusterState {
         if task.state.is_terminal() && task.spec.options.one_off == Some(OneOffKind::BeforeDeploy) {
             record.restart_deadline(events.at);
         }
-        if matches!(state, OneOffState::Ended { state: TaskState::Finished, .. })
-            && let Some(since) = record.preparation().filter(|one| one.task == task.id).map(|one| one.queued_at)
-        {
+        let has_succeeded = matches!(state, OneOffState::Ended { state: TaskState::Finished, .. });
+        if has_succeeded && let Some(since) = record.preparation().filter(|one| one.task == task.id).map(|one| one.queued_at) {
             record.unprepared.retain(|version| *version < since);
         }
         record.set_one_off(&task.id, state);
+        if has_succeeded && task.spec.options.one_off == Some(OneOffKind::BeforeDeploy) {
+            self.request_rounds_after_migration(app);
+        }
     }
 }

@@ -4,7 +4,7 @@
 //! A whole round is only discarded for a newer one, while its source is within reach, or when an operator deletes its volume.
 
 use crate::model::event::{Event, EventKind};
-use crate::model::ids::{AgentId, VolumeId};
+use crate::model::ids::{AgentId, AppId, VolumeId};
 use crate::model::time::Timestamp;
 use crate::model::volumes::standby::{
     Fence, Promotion, Round, RoundDirectory, RoundFailure, Standby, StandbyId, StandbyPolicy, StandbyStep,
@@ -201,6 +201,20 @@ impl ClusterState {
                 EventKind::VolumeChanged { volume, event } => self.follow_volume(volume, *event, *at),
                 EventKind::AgentChanged { agent, reachability: None, .. } => self.forget_rounds_on(agent, *at),
                 _ => {}
+            }
+        }
+    }
+
+    /// Must be called when the `beforeDeploy` of an app has succeeded. Until the next round, a promotion would give its new version data
+    /// from before the migration. A round in progress may have that data too, so another follows it.
+    pub(in crate::state) fn request_rounds_after_migration(&mut self, id: &AppId) {
+        let Some(record) = self.apps.get(id) else { return };
+        let apps = self.migrated_dependencies(&record.app).map(|app| &app.id).chain([id]);
+        let volumes = apps.flat_map(|app| self.volumes_of(&VolumeOwner::App(app.clone())));
+        let instances = volumes.filter_map(StandbyId::of).dedup().collect_vec();
+        for of in instances {
+            if let Some(standby) = self.standbys.get_mut(&of.to_string()) {
+                standby.tried_at = Timestamp::default();
             }
         }
     }
