@@ -404,7 +404,7 @@ fn instance_of(task: &Task, address: IpAddr, ports: Vec<u16>, state: InstanceSta
     ServiceInstance { own, number, is_fenced, ..ServiceInstance::new(address, ports, state) }
 }
 
-/// See [`ServiceInstance::is_fenced`].
+/// See [`ServiceInstance::is_fenced`]. An obstacle to the failover changes nothing: it can vanish, and an operator can promote despite it.
 fn is_fenced(task: &Task) -> bool {
     task.spec.options.write_lease.is_some() && task.unreachable_since.is_some()
 }

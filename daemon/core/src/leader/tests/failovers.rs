@@ -64,6 +64,10 @@ impl Sim {
         self.apply(Command::AdmitAgent { info: Box::new(info), at: self.now }).result.unwrap();
     }
 
+    fn drain_node_of_standby(&mut self) {
+        self.drain("a1", Some(Millis::from_secs(3600)));
+    }
+
     fn mount_data(&mut self, app: &str, is_read_only: bool) {
         let mount = VolumeRequest { of: Some("web".into()), is_shared: true, is_read_only, ..data() };
         self.put_app(app, |app| (app.instances, app.options.volumes) = (1, vec![mount]), false);
@@ -125,11 +129,15 @@ fn each_writer_has_a_lease_and_the_longest_counts() {
 }
 
 #[test]
-fn an_unreachable_instance_loses_its_clients_only_if_it_can_fail_over() {
-    let cases: [(Operation, _); 2] =
-        [(|_| {}, (InstanceState::NotReady, true)), (Sim::remove_leases_from_agent, (InstanceState::Ready, false))];
-    for (before, expected) in cases {
+fn an_unreachable_instance_loses_its_clients_if_it_has_a_lease_even_while_it_cannot_fail_over() {
+    let cases: [(Operation, Operation, _); 3] = [
+        (|_| {}, |_| {}, (InstanceState::NotReady, true)),
+        (|_| {}, Sim::drain_node_of_standby, (InstanceState::NotReady, true)),
+        (Sim::remove_leases_from_agent, |_| {}, (InstanceState::Ready, false)),
+    ];
+    for (before, after, expected) in cases {
         let mut sim = database(before);
+        after(&mut sim);
         let served = |sim: &Sim| {
             let tracker = Tracker::new(&sim.state, sim.now);
             let instance = tracker.services().apps["/web"].instances.values().next().unwrap();
