@@ -111,7 +111,7 @@ pub fn plan<'a>(state: &'a ClusterState, of: &StandbyId) -> Option<Failover<'a>>
     let wait = leases.map(wait_for).fold(failover, Millis::max);
     let promotion = match unleased(state, of, agent) {
         Some(obstacle) => Err(obstacle),
-        None if agent.drain().is_some() && state.writers_of(of).next().is_none() => Err(Obstacle::Drained),
+        None if is_stopped_by_drain(state, of, agent) => Err(Obstacle::Drained),
         None => promotion(state, of, lost_since, age_max(every, failover)),
     };
     Some(Failover { of: of.clone(), agent, lost_since, wait, promotion })
@@ -129,7 +129,7 @@ pub fn would_fail_over(state: &ClusterState, of: &StandbyId, now: Timestamp) -> 
         let lost_since = agent.reachability.since().unwrap_or(now);
         let round = usable_round(state, of, lost_since, age_max(policy.every, failover));
         let is_up = |round: &Round| state.agents.get(&round.agent).is_some_and(Agent::is_up);
-        unleased(state, of, agent).is_none() && round.is_ok_and(is_up)
+        unleased(state, of, agent).is_none() && !is_stopped_by_drain(state, of, agent) && round.is_ok_and(is_up)
     })
 }
 
@@ -156,6 +156,10 @@ fn unleased(state: &ClusterState, of: &StandbyId, agent: &Agent) -> Option<Obsta
         return Some(Obstacle::OldAgent);
     }
     state.writers_of(of).find(|task| task.spec.options.write_lease.is_none()).map(|task| Obstacle::NoLease(task.id.clone()))
+}
+
+fn is_stopped_by_drain(state: &ClusterState, of: &StandbyId, agent: &Agent) -> bool {
+    agent.drain().is_some() && state.writers_of(of).next().is_none()
 }
 
 /// The round to promote if the node of the instance was lost at `lost_since`.

@@ -199,6 +199,45 @@ fn an_instance_that_a_drain_has_stopped_waits_for_its_node() {
 }
 
 #[test]
+fn the_forecast_of_a_failover_has_the_same_obstacles() {
+    let cases: [(&str, Operation, bool); 9] = [
+        ("the round is just new enough", |sim| sim.pass(90_000), true),
+        ("the round is too old", |sim| sim.pass(90_001), false),
+        (
+            "the round has only aged since the loss",
+            |sim| {
+                sim.lose_database();
+                sim.pass(600_000);
+            },
+            true,
+        ),
+        ("it has no round", |sim| _ = sim.state.standbys.remove(&instance().to_string()), false),
+        ("it has no failover", |sim| sim.put_by_force(|app| app.standby.iter_mut().for_each(|it| it.failover = None)), false),
+        ("its agent is too old", Sim::remove_leases_from_agent, false),
+        ("the other node is drained", Sim::drain_node_of_standby, false),
+        (
+            "the other node is lost",
+            |sim| sim.apply(Command::MarkAgentUnreachable { agent: AgentId::new("a1"), at: sim.now }).result.unwrap(),
+            false,
+        ),
+        (
+            "a drain has stopped it",
+            |sim| {
+                sim.drain("b1", Some(Millis::from_secs(1)));
+                sim.pass_with_decisions(5);
+                sim.settle();
+            },
+            false,
+        ),
+    ];
+    for (name, operation, expected) in cases {
+        let mut sim = database(|_| {});
+        operation(&mut sim);
+        assert_eq!(failovers::would_fail_over(&sim.state, &instance(), sim.now), expected, "{name}");
+    }
+}
+
+#[test]
 fn no_lease_is_renewed_from_the_loss_of_its_node_until_its_return_or_after_a_failover() {
     let mut sim = database(|_| {});
     let task = sim.state.tasks.keys().next().unwrap().clone();
