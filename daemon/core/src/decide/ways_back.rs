@@ -10,6 +10,7 @@ use crate::model::cluster::notice::{Cause, Notice, Subject};
 use crate::model::cluster::secret::SecretRef;
 use crate::model::ids::SecretName;
 use crate::model::time::Timestamp;
+use crate::model::volumes::kept_data::DataOutcome;
 use crate::state::{AppChange, AppRecord, ClusterState, Command};
 use itertools::Itertools;
 
@@ -76,9 +77,15 @@ pub fn newer_data_after(state: &ClusterState, to: &App) -> Option<&'static str> 
 /// The warning in a notice of a rollback.
 pub fn newer_data_in(state: &ClusterState, notice: &Notice) -> Option<&'static str> {
     let (Subject::App(id), Cause::RolledBack) = (&notice.subject, notice.cause) else { return None };
-    // The command that has returned the data has superseded what it replaced.
-    let has_returned = state.copies.superseded.values().any(|copy| copy.created_at == notice.at);
-    let record = state.apps.get(id).filter(|_| !has_returned)?;
+    let record = state.apps.get(id)?;
+    let has_returned = match record.failed_rollout.as_ref().filter(|failure| failure.at == notice.at) {
+        Some(failure) => failure.data == Some(DataOutcome::Returned),
+        // The rollback of an operator records no outcome. If it has returned data, it has superseded what it replaced.
+        None => state.copies.superseded.values().any(|copy| copy.created_at == notice.at),
+    };
+    if has_returned {
+        return None;
+    }
     let undone = record.versions.keys().copied().take_while(|version| *version < notice.at).last();
     newer_data_since(record, undone.unwrap_or(notice.at))
 }

@@ -3,13 +3,15 @@
 use super::*;
 use crate::decide::kept_data::expirations;
 use crate::decide::transfers::{Need, have_tasks_stopped, need};
+use crate::decide::ways_back::{NEWER_DATA, newer_data_in};
 use crate::model::apps::one_off::OneOffCommand;
 use crate::model::apps::rollout::RolloutPolicy;
+use crate::model::cluster::notice::{Cause, Notice, Subject};
 use crate::model::cluster::principal::Grant;
 use crate::model::cluster::reflinks::REFLINKS;
 use crate::model::ids::{GroupId, VolumeId};
 use crate::model::tasks::image::{Container, ContainerKind, ImageSource};
-use crate::model::volumes::kept_data::{KeepChange, OFF};
+use crate::model::volumes::kept_data::{DataOutcome, KeepChange, OFF};
 use crate::model::volumes::standby::{Round, Standby, StandbyId, StandbyPolicy, StandbyStep};
 use crate::model::volumes::volume::{Volume, VolumeOwner, VolumeRequest};
 use crate::model::volumes::volume_change::VolumeChange;
@@ -536,4 +538,17 @@ fn a_round_is_due_after_a_migration_even_if_one_was_in_progress() {
         }
         assert_eq!(due(&nodes), 1, "{is_in_progress}");
     }
+}
+
+#[test]
+fn the_notice_of_a_failed_rollout_warns_of_newer_data_unless_its_own_data_has_returned() {
+    let mut nodes = Nodes::database();
+    nodes.deploy("v2", true);
+    nodes.pass(40);
+    let at = nodes.record().failed_rollout.as_ref().unwrap().at;
+    let notice = Notice::new(Subject::App(nodes.record().app.id.clone()), Cause::RolledBack, at);
+    assert_eq!(newer_data_in(&nodes.sim.state, &notice), None);
+    // This is the record of an app that the same command has rolled back as a dependent.
+    nodes.sim.state.apps.get_mut("/web").unwrap().failed_rollout.as_mut().unwrap().data = Some(DataOutcome::Kept);
+    assert_eq!(newer_data_in(&nodes.sim.state, &notice), Some(NEWER_DATA));
 }
