@@ -138,7 +138,7 @@ fn is_due(state: &ClusterState, standby: &Standby, policy: StandbyPolicy, now: T
     let node = standby.whole.as_ref().and_then(|round| state.agents.get(&round.agent));
     // Another node would need all of the data.
     let restarts = node.is_some_and(|agent| matches!(agent.reachability, Reachability::Absent(_)));
-    if restarts && standby.missed_rounds(policy, now) < MISSED_ROUNDS_MAX {
+    if restarts && !state.is_standby_late(standby, now) {
         return false;
     }
     let is_apart = |agent: &Agent| state.volumes_of_round(&standby.id).iter().all(|volume| volume.agent != agent.info.id);

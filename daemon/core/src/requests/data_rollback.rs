@@ -120,7 +120,7 @@ pub fn preview(state: &ClusterState, change: &AppChange) -> Vec<String> {
             "without reflinks on {slow}, that needs the size of the data again, and its last pass reads each changed file whole"
         )
     }));
-    let heals = app.rollout.rollback || (guard.is_default && crate::is_default(&app.rollout));
+    let heals = app.rollout.rollback || app.heals_by_default(&guard);
     sentences.push(match guard.may_return && heals && has_readiness(app) {
         true => "if the new version never becomes ready, code and data return by themselves".to_owned(),
         false => format!("only `drover apps rollback {id} --with-data` returns to that data"),

@@ -6,7 +6,7 @@ use drover_api::drover::{Severity, StandbyStatus, SubjectKind, VolumeStandby, Wa
 use drover_core::model::cluster::agent::Agent;
 use drover_core::model::ids::{AgentId, AppId};
 use drover_core::model::time::Timestamp;
-use drover_core::model::volumes::standby::{MISSED_ROUNDS_MAX, Standby, StandbyId};
+use drover_core::model::volumes::standby::{Standby, StandbyId};
 use drover_core::model::volumes::volume::{Volume, VolumeOwner};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
@@ -22,7 +22,7 @@ pub(crate) fn of_volume(state: &ClusterState, volume: &Volume, now: Timestamp) -
         node: whole.map(|round| round.host.clone()),
         at: whole.map(|round| round.at.into()),
         copying_to: standby.and_then(|standby| standby.begun.as_ref()).map(|round| round.host.clone()),
-        is_late: standby.is_some_and(|standby| is_late(state, standby, now)),
+        is_late: standby.is_some_and(|standby| state.is_standby_late(standby, now)),
         error: standby.and_then(Standby::error).map(str::to_owned),
     })
 }
@@ -34,21 +34,16 @@ pub(super) fn status(state: &ClusterState, now: Timestamp) -> Option<StandbyStat
         let whole = standby.and_then(|standby| standby.whole.as_ref());
         status.instances += 1;
         status.whole += u32::from(whole.is_some());
-        status.late += u32::from(standby.is_some_and(|standby| is_late(state, standby, now)));
+        status.late += u32::from(standby.is_some_and(|standby| state.is_standby_late(standby, now)));
         moments.extend(whole.map(|round| round.at));
     }
     (status.instances > 0).then(|| StandbyStatus { oldest_at: moments.into_iter().min().map(Into::into), ..status })
 }
 
-/// Whether a standby has missed too many rounds.
-fn is_late(state: &ClusterState, standby: &Standby, now: Timestamp) -> bool {
-    state.standby_policy(&standby.id).is_some_and(|policy| standby.missed_rounds(policy, now) >= MISSED_ROUNDS_MAX)
-}
-
 /// The late standbys of an app, for `why`.
 pub(crate) fn warnings_of(state: &ClusterState, app: &AppId, now: Timestamp) -> Vec<Warning> {
     let instances = state.volumes_of(&VolumeOwner::App(app.clone())).filter_map(StandbyId::of).dedup();
-    let standbys = instances.filter_map(|of| state.standby(&of)).filter(|standby| is_late(state, standby, now));
+    let standbys = instances.filter_map(|of| state.standby(&of)).filter(|standby| state.is_standby_late(standby, now));
     standbys.filter_map(|standby| late_warning(state, standby, now)).take(EXPLAINED_MAX).collect_vec()
 }
 
@@ -60,7 +55,7 @@ pub(super) fn add_problems(
     problems: &mut Problems,
 ) {
     for (name, standby) in state.standbys.iter() {
-        if is_late(state, standby, now) {
+        if state.is_standby_late(standby, now) {
             match late_warning(state, standby, now) {
                 Some(late) => problems.add_named(Kind::StandbyLate, name, late),
                 None => problems.keep_open(Kind::StandbyLate, Some(name)),

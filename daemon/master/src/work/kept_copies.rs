@@ -1,7 +1,7 @@
 //! Makes the [copies that rollouts wait for](drover_core::model::volumes::kept_data). The state has the phase, so a new leader continues,
 //! and every step can be repeated.
 
-use super::volume_transfers::{Interruptions, VolumeTransfers, place_of, place_of_copy};
+use super::volume_transfers::{Interruptions, VolumeTransfers, copy_moment, place_of, place_of_copy};
 use crate::agents::Agents;
 use crate::agents::copies::{MomentLimits, VolumeCopy};
 use crate::clock;
@@ -9,7 +9,6 @@ use drover_api::agent::TransferProgress;
 use drover_core::decide::transfers::{have_tasks_stopped, may_stop_tasks};
 use drover_core::decide::volume_moves::is_worth_another_pass;
 use drover_core::model::time::{Millis, Timestamp};
-use drover_core::model::volumes::backup::MAX_FREEZE_DEFAULT;
 use drover_core::model::volumes::kept_data::KeepChange;
 use drover_core::model::volumes::volume::Volume;
 use drover_core::model::volumes::volume_change::VolumeChange;
@@ -55,7 +54,7 @@ impl Part {
             Some(VolumeCopy { from: place_of(volume), to: place_of_copy(volume, volume.phase.transfer()?), base: None })
         };
         let copies: Vec<VolumeCopy> = volumes.iter().map(copy).collect::<Option<_>>()?;
-        let limit = |volume: &&Volume| state.backup_policy(&volume.backup_subject()).max_freeze.unwrap_or(MAX_FREEZE_DEFAULT);
+        let limit = |volume: &&Volume| state.backup_policy(&volume.backup_subject()).freeze_limit();
         let (max_freeze, progress) = (volumes.iter().map(limit).min()?, transfers.track(copies.first()?.to.volume.clone()));
         Some(Self { volume: Volume::clone(volumes.first()?), copies, max_freeze, progress })
     }
@@ -94,12 +93,7 @@ impl Part {
     async fn copy_with_freeze(&self, agents: &Arc<Agents>) -> Result<Timestamp, String> {
         let limits = MomentLimits { max_freeze: self.max_freeze, keep_snapshot: Millis(0) };
         let since = self.volume.phase.transfer().map(|transfer| transfer.since);
-        let mut interruptions = Interruptions::default();
-        loop {
-            match agents.copy_at_one_moment(&self.copies, limits, &self.progress).await {
-                Ok(copied) => return Ok(copied.moment.or(since).unwrap_or_else(clock::now)),
-                Err(error) => interruptions.pause(&self.volume, error).await?,
-            }
-        }
+        let copied = copy_moment(agents, &self.volume, (self.copies.as_slice(), limits), &self.progress, false).await?;
+        Ok(copied.moment.or(since).unwrap_or_else(clock::now))
     }
 }

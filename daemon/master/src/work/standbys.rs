@@ -1,7 +1,7 @@
 //! Carries out the rounds of [standbys](drover_core::model::volumes::standby), and lets their nodes fetch what the instances need.
 //! [`drover_core::leader::standbys`] has the decisions. The state has the round in progress, so a new leader continues it.
 
-use super::volume_transfers::{Interruptions, VolumeTransfers, place_of};
+use super::volume_transfers::{VolumeTransfers, copy_moment, place_of};
 use crate::agents::Agents;
 use crate::agents::copies::{MomentLimits, VolumeCopy};
 use crate::agents::transfers::Place;
@@ -12,7 +12,7 @@ use drover_core::leader::disks::Disks;
 use drover_core::leader::standbys::{self, Fetch, Measured};
 use drover_core::model::ids::{AgentId, VolumeId};
 use drover_core::model::time::{Millis, Timestamp};
-use drover_core::model::volumes::backup::{BackupSubject, MAX_FREEZE_DEFAULT};
+use drover_core::model::volumes::backup::BackupSubject;
 use drover_core::model::volumes::standby::{Round, RoundDirectory, StandbyId, StandbyStep};
 use drover_core::model::volumes::volume::Volume;
 use drover_core::model::volumes::volume_change::VolumeChange;
@@ -110,17 +110,11 @@ impl Standbys {
     }
 
     /// Writes the directories of a round. Returns the moment of their data, and those that are empty.
-    async fn copy(&self, of: &StandbyId, round: &Round, mut is_resumed: bool) -> Result<(Timestamp, Vec<VolumeId>), String> {
+    async fn copy(&self, of: &StandbyId, round: &Round, is_resumed: bool) -> Result<(Timestamp, Vec<VolumeId>), String> {
         let order = self.consensus.read(|state| order(state, of, round));
         let ((copies, limits), first) = order.zip(round.directories.first()).ok_or("its volumes have changed")?;
-        let (progress, mut interruptions) = (watch::Sender::default(), Interruptions::default());
-        let copied = loop {
-            match self.agents.copy_at_one_moment(&copies, limits, &progress).await {
-                Ok(copied) => break copied,
-                Err(error) => interruptions.pause(&first.copy, error).await?,
-            }
-            is_resumed = true;
-        };
+        let progress = watch::Sender::default();
+        let copied = copy_moment(&self.agents, &first.copy, (copies.as_slice(), limits), &progress, is_resumed).await?;
         debug!(%of, bytes = copied.bytes_sent, "round {} of the standby of {of} is written", round.id);
         let mut empty = Vec::new();
         for RoundDirectory { copy, .. } in &round.directories {
@@ -130,8 +124,7 @@ impl Standbys {
                 _ => return Err(format!("node {} sent an invalid reply", round.host)),
             }
         }
-        // The data may be that of an earlier attempt, and must not count as newer than it is.
-        Ok((copied.moment.filter(|_| !is_resumed).unwrap_or(round.at), empty))
+        Ok((copied.moment.unwrap_or(round.at), empty))
     }
 }
 
@@ -156,9 +149,6 @@ fn order(state: &ClusterState, of: &StandbyId, round: &Round) -> Option<(Vec<Vol
     };
     let backup = state.backup_policy(&BackupSubject::Instance { owner: of.owner(), instance: of.instance });
     let every = state.standby_policy(of).map_or(0, |policy| policy.every.0);
-    let limits = MomentLimits {
-        max_freeze: backup.max_freeze.unwrap_or(MAX_FREEZE_DEFAULT),
-        keep_snapshot: Millis(every + SNAPSHOT_GRACE.0),
-    };
+    let limits = MomentLimits { max_freeze: backup.freeze_limit(), keep_snapshot: Millis(every + SNAPSHOT_GRACE.0) };
     Some((round.directories.iter().map(copy).collect::<Option<_>>()?, limits))
 }

@@ -2,6 +2,7 @@
 //! ([`drover_core::model::volumes::volume_transfer`]), so a new leader continues where its predecessor has stopped. Every step can be repeated.
 
 use crate::agents::Agents;
+use crate::agents::copies::{Copied, MomentLimits, VolumeCopy};
 use crate::agents::transfers::{Place, TransferError};
 use crate::clock;
 use crate::work::proposals::propose_until_decided;
@@ -75,6 +76,26 @@ impl Interruptions {
         self.0 += 1;
         tokio::time::sleep(RETRY_PAUSE).await;
         Ok(())
+    }
+}
+
+/// Repeats [`Agents::copy_at_one_moment`] after interruptions. `is_resumed`: the caller knows of an earlier attempt.
+///
+/// After an earlier attempt, the result has no moment: the data may be from that attempt, and must not count as newer than it is.
+pub(crate) async fn copy_moment(
+    agents: &Arc<Agents>,
+    first: &Volume,
+    (copies, limits): (&[VolumeCopy], MomentLimits),
+    progress: &watch::Sender<TransferProgress>,
+    mut is_resumed: bool,
+) -> Result<Copied, TransferError> {
+    let mut interruptions = Interruptions::default();
+    loop {
+        match agents.copy_at_one_moment(copies, limits, progress).await {
+            Ok(copied) => return Ok(Copied { moment: copied.moment.filter(|_| !is_resumed), ..copied }),
+            Err(error) => interruptions.pause(first, error).await?,
+        }
+        is_resumed = true;
     }
 }
 

@@ -19,7 +19,7 @@ use std::sync::Arc;
 pub use super::backup_subject::{BackupSubject, Generation, MASTERS};
 
 /// Default of [`BackupPolicy::max_freeze`].
-pub const MAX_FREEZE_DEFAULT: Millis = Millis::from_secs(5);
+const MAX_FREEZE_DEFAULT: Millis = Millis::from_secs(5);
 
 /// Default of [`BackupPolicy::check`].
 pub const CHECK_DEFAULT: Millis = Millis::from_secs(30 * 86_400);
@@ -51,6 +51,13 @@ pub struct BackupPolicy {
 }
 
 unset!(BackupPolicy);
+
+impl BackupPolicy {
+    /// How long its tasks may be frozen, also if the definition does not say.
+    pub fn freeze_limit(&self) -> Millis {
+        self.max_freeze.unwrap_or(MAX_FREEZE_DEFAULT)
+    }
+}
 
 /// Which backups stay besides the newest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -19,6 +19,11 @@ impl App {
         let is_shared = || self.options.volumes.iter().all(|request| request.is_shared || !request.is_own());
         !self.every_node && (self.instances <= 1 || is_shared())
     }
+
+    /// Whether a version that fails is rolled back with its data, although the definition has no `rollout`.
+    pub(crate) fn heals_by_default(&self, guard: &DataGuard) -> bool {
+        guard.is_default && crate::is_default(&self.rollout)
+    }
 }
 
 impl AppRecord {
@@ -35,7 +40,7 @@ impl AppRecord {
             // The old code would get data that it may not understand.
             return RolloutPolicy { rollback: own.rollback && guard.may_return, ..own };
         }
-        let heals = crate::is_default(&own) && guard.is_on_trial() && (self.failures.count > 0 || guard.is_ending());
+        let heals = self.app.heals_by_default(guard) && guard.is_on_trial() && (self.failures.count > 0 || guard.is_ending());
         if heals { RolloutPolicy { deadline: Some(DEADLINE_DEFAULT), rollback: true, ..own } } else { own }
     }
 

@@ -7,7 +7,7 @@ use crate::model::event::{Event, EventKind};
 use crate::model::ids::{AgentId, AppId, VolumeId};
 use crate::model::time::Timestamp;
 use crate::model::volumes::standby::{
-    Fence, Promotion, Round, RoundDirectory, RoundFailure, Standby, StandbyId, StandbyPolicy, StandbyStep,
+    Fence, MISSED_ROUNDS_MAX, Promotion, Round, RoundDirectory, RoundFailure, Standby, StandbyId, StandbyPolicy, StandbyStep,
 };
 use crate::model::volumes::volume::{Volume, VolumeOwner};
 use crate::model::volumes::volume_change::{VolumeConflict, VolumeEvent};
@@ -31,6 +31,11 @@ impl ClusterState {
     pub fn standby_policy(&self, of: &StandbyId) -> Option<StandbyPolicy> {
         let app = &self.apps.get(&of.app)?.app;
         app.standby.filter(|_| of.instance < app.instances.max(1) || (app.instances == 0 && self.standby(of).is_some()))
+    }
+
+    /// Whether a standby has missed too many rounds.
+    pub fn is_standby_late(&self, standby: &Standby, now: Timestamp) -> bool {
+        self.standby_policy(&standby.id).is_some_and(|policy| standby.missed_rounds(policy, now) >= MISSED_ROUNDS_MAX)
     }
 
     /// The instances that are to have a standby, and have volumes. Takes time for each app.
@@ -111,7 +116,7 @@ impl ClusterState {
             StandbyStep::Begin(round) => (standby.begun, standby.tried_at) = (Some(round.clone()), at),
             StandbyStep::Complete { moment, empty, .. } => {
                 let Some(mut round) = standby.begun.take() else { return };
-                // The moment is from the clock of a node.
+                // The moment is from the leader's clock, which may have been set since the round began.
                 round.at = (*moment).max(round.at).min(at);
                 round.directories.iter_mut().for_each(|it| it.is_empty = empty.contains(&it.copy.id));
                 match standby.whole.replace(round) {

@@ -11,7 +11,7 @@ use drover_api::agent::{BackupOrder, BackupSource, PartsToRead};
 use drover_api::restic::{MASTERS_REPOSITORY, is_made_at};
 use drover_core::decide::backups::{Kind, are_in_parts, checking_node, must_read_all, node_of};
 use drover_core::model::tasks::task::TaskState;
-use drover_core::model::volumes::backup::{BackupChange, BackupFailure, BackupRecord, BackupSubject, MAX_FREEZE_DEFAULT};
+use drover_core::model::volumes::backup::{BackupChange, BackupFailure, BackupRecord, BackupSubject};
 use drover_core::state::ClusterState;
 use drover_transport::client::empty;
 use futures_util::TryFutureExt;
@@ -177,7 +177,7 @@ fn source_of(state: &ClusterState, record: &BackupRecord) -> BackupSource {
         }
         _ => {
             let to_read = if must_read_all(record) { PartsToRead::All } else { PartsToRead::Changed };
-            let max_freeze = policy.max_freeze.unwrap_or(MAX_FREEZE_DEFAULT);
+            let max_freeze = policy.freeze_limit();
             BackupSource::Volumes { volumes, max_freeze, parts: are_in_parts(state).then_some(to_read) }
         }
     }
