@@ -94,7 +94,7 @@ export function Promote({ volume, close }) {
     disabled=${!plan ? "It cannot be promoted now" : !isOff && `Make sure that ${node} is off`}
     command=${`drover volumes promote ${shell(`${app}:${instance}`)}${force ? " --force" : ""}`} onAnswer=${answer}>
     ${problem && html`<${ErrorMessage} problem=${problem} />`}
-    ${plan && html`<p>It starts on ${plan.node} with the data from <${Ago} at=${plan.at} />. What it has written since then only stays on ${node}, as a superseded copy.</p>
+    ${plan && html`<p>It starts on ${plan.node} with the data from <${Ago} at=${plan.at} />. The instance loses what it has written since then; that stays as a copy on ${node}.</p>
       ${plan.warnings?.map((warning) => html`<p><${State} mark="warn">${warning}<//></p>`)}
       ${force && html`<p><label><input type="checkbox" checked=${isOff} onChange=${() => setOff(!isOff)} /> ${node} is off, or no client reaches it</label></p>`}`}
   <//>`;

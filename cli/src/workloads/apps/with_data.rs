@@ -57,7 +57,8 @@ pub(super) async fn rollback(
         return Ok(Exit::Ok);
     }
     let age = text::span(now.as_millisecond().saturating_sub(data.at.millis()).max(0));
-    context.confirm(&format!("This replaces all that was written in the last {age}, and keeps that only as a copy"), yes)?;
+    context
+        .confirm(&format!("The app loses all that was written in the last {age}. That data stays as a superseded copy"), yes)?;
     let watch = Watch::open(context, wait).await;
     let request = DataRollbackRequest { data: Some(data.id), dry_run: false, ..request };
     let done: DataRollback = context.client.send(routes::RollBackData::at(&id), &request).await?.decode()?;

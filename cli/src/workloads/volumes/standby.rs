@@ -14,7 +14,7 @@ pub(crate) struct PromoteArgs {
     /// `APP[:INSTANCE]`. Without a number, the instance whose node is lost
     #[arg(value_name = "APP")]
     instance: String,
-    /// Vouch that the old instance writes no more, although its node is unreachable
+    /// Confirm that the old instance is off or has no clients, although its node is unreachable
     #[arg(long)]
     force: bool,
     /// Only show what would happen
@@ -33,7 +33,7 @@ pub(super) async fn promote(context: &CommandContext, args: PromoteArgs) -> Resu
     let Promotion { instance, node, at, former_node, warnings, .. } = reply.decode()?;
     crate::warning::warn(screen, &warnings);
     let effect = format!(
-        "{instance} on {node} with the data from {}. What it has written since then only stays on {former_node}",
+        "{instance} on {node} with the data from {}. The instance loses what it has written since then; that stays as a copy on {former_node}",
         text::relative(at, screen.now())
     );
     if args.dry_run {

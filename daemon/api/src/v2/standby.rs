@@ -67,10 +67,8 @@ pub(super) fn check(app: &App, path: &str, errors: &mut ValidationErrors) {
     if !app.has_own_volumes() {
         errors.push(&path, "needs a volume of its own: add one to 'volumes', or leave it out");
     } else if volumes.iter().any(|volume| volume.is_shared || !volume.is_own() || volume.is_for_placement()) {
-        errors.push(
-            &path,
-            "cannot follow an instance that other apps tie to their node: leave out 'shared' and 'of' in 'volumes'",
-        );
+        errors
+            .push(&path, "is not possible with volumes that have 'shared' or 'of', because they tie the instance to its node");
     }
     if app.is_exclusive() {
         errors.push(
@@ -117,6 +115,6 @@ mod tests {
             assert!(errors.contains(expected), "{expected}: {errors}");
         }
         let shared = json!([{"name": "data", "path": "data", "shared": true}]);
-        assert!(shown(&json!({}), &shared).unwrap_err().contains("tie to their node"));
+        assert!(shown(&json!({}), &shared).unwrap_err().contains("tie the instance to its node"));
     }
 }

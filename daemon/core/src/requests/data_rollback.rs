@@ -114,12 +114,12 @@ pub fn preview(state: &ClusterState, change: &AppChange) -> Vec<String> {
     let why = if guard.is_default { " (`keepData = false` turns that off)" } else { "" };
     let mut sentences = vec![format!("keepData copies {names} {when}{why}")];
     let is_slow = |volume: &&&Volume| state.agents.get(&volume.agent).is_some_and(|agent| !agent.info.has_reflinks());
-    let slow = named(volumes.iter().filter(is_slow).map(|volume| volume.host.clone()).unique());
-    sentences.extend((!slow.is_empty()).then(|| {
-        format!(
-            "without reflinks on {slow}, that needs the size of the data again, and its last pass reads each changed file whole"
-        )
-    }));
+    let slow = volumes.iter().filter(is_slow).map(|volume| volume.host.clone()).unique().collect_vec();
+    if !slow.is_empty() {
+        let has = if slow.len() == 1 { "has" } else { "have" };
+        let slow = named(slow.into_iter());
+        sentences.push(format!("{slow} {has} no reflinks, so the copy needs as much space as the data, and takes longer"));
+    }
     let heals = app.rollout.rollback || app.heals_by_default(&guard);
     sentences.push(match guard.may_return && heals && has_readiness(app) {
         true => "if the new version never becomes ready, code and data return by themselves".to_owned(),

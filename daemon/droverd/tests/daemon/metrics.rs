@@ -66,8 +66,9 @@ fn names_follow_the_convention() {
             assert!(description.help.ends_with('.') && description.help.len() < 160, "{name}: {:?}", description.help);
             let unbounded = ["task", "task_id", "app", "app_id", "job", "run", "deployment_id", "path", "request_id"];
             assert!(description.labels.iter().all(|label| !unbounded.contains(label)), "{name} grows with what users make");
-            let is_bounded =
-                ["job", "app", "volume", "backup"].iter().any(|kind| name.starts_with(&format!("drover_master_{kind}_")));
+            let is_bounded = ["job", "app", "volume", "backup", "standby"]
+                .iter()
+                .any(|kind| name.starts_with(&format!("drover_master_{kind}_")));
             assert_eq!(
                 description.labels.contains(&"name"),
                 is_bounded,

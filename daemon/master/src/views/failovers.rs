@@ -41,8 +41,7 @@ pub(crate) fn outlook(state: &ClusterState, app: &App, now: Timestamp) -> Option
         instances(state, app).find_map(|of| failovers::plan(state, &of))?;
     let host = &agent.info.host;
     Some(match promotion {
-        // A new leader waits again.
-        Ok(_) if lost_since + wait <= now => format!("{of} fails over as soon as this leader has waited for {}", span(wait)),
+        Ok(_) if lost_since + wait <= now => format!("{of} fails over soon: a new leader waits the full {} again", span(wait)),
         Ok(_) => format!("{of} fails over in {}, unless {host} answers before", span((lost_since + wait).since(now))),
         Err(obstacle) => format!("{of} does not fail over, because {}", cause(&obstacle, host)),
     })
@@ -66,7 +65,8 @@ fn blocked(Failover { of, agent, lost_since, wait, promotion }: &Failover<'_>, n
         Obstacle::Drained => format!("Start {host}, and resume it. Or promote the standby with `drover volumes promote {of}`."),
         Obstacle::TooOld { .. } => format!("Start {host}. Or accept the loss, with `drover volumes promote {of} --force`."),
         Obstacle::NoRound => format!("Start {host}. `drover why {}` has the other ways out.", of.app),
-        Obstacle::Misfit(_) | Obstacle::Conflict(_) => format!("Start {host}, or remove that cause."),
+        Obstacle::Misfit(_) => format!("Start {host}, or let the instance fit on the node of its standby."),
+        Obstacle::Conflict(_) => format!("Start {host}, or remove that cause."),
     };
     Some(Warning {
         since: Some((*lost_since).into()),
@@ -121,7 +121,7 @@ fn cause(obstacle: &Obstacle, host: &str) -> String {
         Obstacle::OldAgent => format!("the drover on {host} is too old to enforce a lease"),
         Obstacle::NoLease(task) => format!("the task {task} writes its volumes, and was launched without a lease"),
         Obstacle::Drained => format!("a drain of {host} has stopped it, and its standby may lack its last writes"),
-        Obstacle::NoRound => "the masters have recorded no whole round of its standby".to_owned(),
+        Obstacle::NoRound => "no round of its standby has been completed".to_owned(),
         Obstacle::TooOld { age, max } => {
             format!("its standby was {} old when {host} was lost, and the limit is {}", span(*age), span(*max))
         }
@@ -134,9 +134,8 @@ fn cause(obstacle: &Obstacle, host: &str) -> String {
 pub(crate) fn price(app: &App) -> Option<String> {
     let (every, failover) = (app.standby?.every, app.standby?.failover?);
     Some(format!(
-        "app {}: with standby.failover, it stops when its node reaches no leader for {}, and starts again when the node does. If only its \
-         node is lost, it starts on its standby after at least {}, without what it wrote since the last round. That round may be up to {} \
-         older than the loss",
+        "app {}: with standby.failover, it stops when its node reaches no leader for {}, and starts again when the node does. If its \
+         node is lost, it starts from its standby after at least {}, and loses up to {} of writes",
         app.id,
         span(failover),
         span(failovers::wait_for(WriteLease::new(failover, app.template().kill_grace))),

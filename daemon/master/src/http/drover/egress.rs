@@ -80,7 +80,8 @@ pub(super) fn about_copy(state: &ClusterState, target: &VolumeOwner) -> Option<S
     let open = open.chain(undefined).sorted_by_key(|other| **other != scope).map(Scope::to_string).collect_vec();
     (!open.is_empty()).then(|| {
         format!(
-            "{} can reach the outside, so a copy could send mail or write the archives of the original: `egress = []` prevents that",
+            "{} can reach the outside, so an app with the copied data could mail real users or overwrite the original's archives: \
+             `egress = []` prevents that",
             named(open)
         )
     })
@@ -157,7 +158,8 @@ fn about_refusals(subject: &Subject, egress: &Egress, is_sealed: bool, refused: 
         let node = node.as_ref().map(|node| format!("node {node}, ")).unwrap_or_default();
         if *count == 1 { format!("{target} ({node}once)") } else { format!("{target} ({node}{count} times)") }
     };
-    let message = format!("{} was refused {}", subject.name, named(refused.iter().map(describe).collect_vec()));
+    let message =
+        format!("egress has blocked {} from reaching {}", subject.name, named(refused.iter().map(describe).collect_vec()));
     let rule = if is_sealed { "The cluster is sealed.".to_owned() } else { format!("It has egress = {egress}.") };
     let next = "If it needs one of these, add the address or its network to egress. Nodes are not part of \"internet\".";
     Some(Warning {
@@ -214,7 +216,7 @@ mod tests {
         ];
         let subject = Subject { kind: SubjectKind::App, name: "/a".to_owned() };
         let warning = about_refusals(&subject, &Egress::default(), false, &merge(&cluster(&[]), &tasks)).unwrap();
-        assert_eq!(warning.message, "/a was refused 192.0.2.9:25/tcp (5 times), example.org (once)");
+        assert_eq!(warning.message, "egress has blocked /a from reaching 192.0.2.9:25/tcp (5 times), example.org (once)");
         assert!(warning.because.unwrap().starts_with("It has egress = []. The last attempt was at 1970-01-01T00:00:03"));
     }
 }

@@ -26,7 +26,7 @@ mod tests {
         let mut state = cluster(&[]);
         for (second, command, failover, expected) in [
             (0, "a", json!(null), None),
-            (1, "a", json!("2min"), Some(["no leader for 2 min,", "at least 2 min 28 s,", "up to 5 min older"])),
+            (1, "a", json!("2min"), Some(["no leader for 2 min,", "at least 2 min 28 s,", "up to 5 min of writes"])),
             (2, "b", json!("2min"), None),
         ] {
             let (volumes, standby) =

@@ -61,7 +61,7 @@ fn no_standby(state: &ClusterState, volume: &Volume, standby: Option<&Standby>) 
     let why = match standby.and_then(Standby::error) {
         Some(error) => format!("no round has succeeded: {error}"),
         None if StandbyId::of(volume).is_some_and(|of| state.standby_policy(&of).is_some()) => {
-            "no round is whole yet".to_owned()
+            "its first round is not complete yet".to_owned()
         }
         None => format!("{} has no `standby` for it", volume.owner),
     };
