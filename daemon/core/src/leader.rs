@@ -76,6 +76,7 @@ pub mod placement_preview;
 mod queue;
 mod quotas;
 pub mod rebalance;
+mod rehearsals;
 mod reported;
 pub mod resizes;
 pub mod session;
@@ -417,11 +418,12 @@ impl Scheduler {
         commands.extend(repairs::decide(state, now.time));
         let (notifying_runs, notifying_run_at) = outbox::start_runs(state, now.time);
         commands.extend(notifying_runs);
-        let bytes_max = commands.iter().chain(&examined.rollouts).map(bytes_in_proposal).sum::<u64>() + launched.bytes_max;
+        let last = examined.rollouts.into_iter().chain(self.tend_rehearsals(state, now.time, new_id)).collect_vec();
+        let bytes_max = commands.iter().chain(&last).map(bytes_in_proposal).sum::<u64>() + launched.bytes_max;
         commands.extend(launched.commands);
         // After the launches, which would be rejected once their rollout has failed.
         let changes_apps = |step: &Command| step.members().iter().any(|member| matches!(member, Command::ChangeApps { .. }));
-        let (changes, steps): (Vec<_>, Vec<_>) = examined.rollouts.into_iter().partition(changes_apps);
+        let (changes, steps): (Vec<_>, Vec<_>) = last.into_iter().partition(changes_apps);
         // A second change of apps would be stale. It is decided again.
         commands.extend(steps.into_iter().chain(changes.into_iter().next()));
         // Last, because they remove tasks that other commands of this decision may name.

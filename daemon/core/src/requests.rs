@@ -12,6 +12,7 @@ pub mod group_change;
 mod host_consent;
 pub mod job_change;
 pub mod notifier_change;
+pub mod rehearsal_steps;
 pub mod repair_plan;
 pub mod role_change;
 pub mod secret_change;

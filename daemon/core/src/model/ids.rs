@@ -231,6 +231,12 @@ impl AppId {
         parent_of(&self.0)
     }
 
+    /// The same path below a group other than the root. The caller checks the length.
+    #[must_use]
+    pub fn below(&self, group: &GroupId) -> Self {
+        Self(format!("{group}{self}").into())
+    }
+
     /// `prod_web`: the prefix of the app's task ids.
     pub fn task_prefix(&self) -> String {
         self.0.trim_start_matches('/').replace('/', "_")
@@ -262,6 +268,12 @@ impl GroupId {
     /// The parent group. The root is its own parent.
     pub fn parent(&self) -> GroupId {
         parent_of(&self.0)
+    }
+
+    /// The same path below a group other than the root. The caller checks the length.
+    #[must_use]
+    pub(crate) fn below(&self, group: &GroupId) -> Self {
+        Self(format!("{group}{}", self.0.trim_end_matches('/')).into())
     }
 
     /// Whether `app` is in this group or below it.

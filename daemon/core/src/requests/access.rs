@@ -14,6 +14,8 @@
 //! A deployer writes the secrets at or below its path. A task can print its secrets, so whoever decides what it runs must be allowed to
 //! write all of them. Scaling, restarting and starting what exists decide nothing of that.
 //!
+//! A rehearsal takes the rights to write all apps that it copies, their volumes and their secrets. A copy counts as its original.
+//!
 //! A deployer adds a route below the host name of another group only with its consent: see `host_consent`.
 //!
 //! Only a deployer of `/` publishes a port below 1024 on request, because clients take such a port for the node's own.
@@ -27,6 +29,8 @@
 //! before they are proposed. A handler therefore cannot write anything that its caller may not write.
 
 use crate::model::apps::deployment::Deployment;
+use crate::model::apps::rehearsal::RehearsalChange;
+use crate::model::apps::rehearsal_path::original_of;
 use crate::model::cluster::notifier::Notify;
 use crate::model::cluster::permissions::is_within;
 use crate::model::cluster::principal::Grant;
@@ -157,21 +161,17 @@ pub fn check(grant: &Grant, verb: Verb, object: Object<'_>) -> Result<(), Requir
         (Grant::Viewer, _, _) => Err(RequiredGrant::Deployer),
         (Grant::Deployer { .. }, Verb::Read, _) | (Grant::Deployer { .. }, Verb::Write, Object::AnyApp) => Ok(()),
         (Grant::Deployer { path, .. }, Verb::Write, Object::App(app)) => {
-            if path.as_str() == app.as_str() || path.contains(app) { Ok(()) } else { Err(RequiredGrant::Path) }
+            is_within(original_of(app.as_str()), path.as_str()).then_some(()).ok_or(RequiredGrant::Path)
         }
         (Grant::Deployer { path, .. }, Verb::Write, Object::Group(group)) => {
             is_within(group.as_str(), path.as_str()).then_some(()).ok_or(RequiredGrant::GroupPath)
         }
         // The path of a token can be that of a single app.
         (Grant::Deployer { path, .. }, Verb::Write, Object::Neighbours(app)) => {
-            if path.contains(app) {
-                Ok(())
-            } else {
-                Err(RequiredGrant::Path)
-            }
+            is_within(original_of(app.group().as_str()), path.as_str()).then_some(()).ok_or(RequiredGrant::Path)
         }
         (Grant::Deployer { path, .. }, Verb::Write, Object::Job(_, group))
-            if !is_within(group.map_or("/", GroupId::as_str), path.as_str()) =>
+            if !is_within(original_of(group.map_or("/", GroupId::as_str)), path.as_str()) =>
         {
             Err(RequiredGrant::Group)
         }
@@ -360,6 +360,19 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
                 }
             }
         }
+        Command::ChangeRehearsal { change, .. } => match change.as_ref() {
+            RehearsalChange::StartRehearsal { rehearsal, volumes } => {
+                let apps = rehearsal.originals.keys();
+                let of_apps = apps.clone().filter_map(|id| state.apps.get(id)).flat_map(|record| secrets(&record.app.options));
+                let data = volumes.iter().map(|id| state.volumes.get(id).map_or(Object::Cluster, Object::of_volume));
+                apps.map(Object::App).chain(of_apps).chain(data).collect_vec()
+            }
+            RehearsalChange::ExtendRehearsal { group, .. } | RehearsalChange::EndRehearsal { group, .. } => {
+                let apps = state.rehearsals.get(group).map(|rehearsal| rehearsal.originals.keys().map(Object::App).collect_vec());
+                apps.unwrap_or_else(|| vec![Object::Cluster])
+            }
+            RehearsalChange::ClearRehearsal { .. } => vec![Object::Cluster],
+        },
         Command::RecordExec { task, .. } => {
             let Some(task) = state.tasks.get(task) else { return vec![Object::Cluster] };
             let options = &task.spec.options;

@@ -19,6 +19,7 @@ use crate::model::apps::app::{App, Failures};
 use crate::model::apps::deployment::Deployment;
 use crate::model::apps::failures_by_agent::FailuresByAgent;
 use crate::model::apps::instance::Instance;
+use crate::model::apps::rehearsal_path::is_copy;
 use crate::model::cluster::feature::Feature;
 use crate::model::cluster::notice::{Cause, Notice, Subject};
 use crate::model::event::EventKind;
@@ -86,7 +87,9 @@ impl ClusterState {
                 None => {
                     self.keep_data_nodes(&change.id, events.at);
                     let removed = self.apps.remove(&change.id);
-                    removed.iter().for_each(|record| self.keep_for_groups(record, deployment.version));
+                    // No version of the root group could be restored with a copy.
+                    let restorable = removed.iter().filter(|record| !is_copy(record.app.id.as_str()));
+                    restorable.for_each(|record| self.keep_for_groups(record, deployment.version));
                     let versions = removed.iter().flat_map(|record| record.versions.values());
                     versions.for_each(|version| self.index.byte_counts.count_version_files(version, -1));
                     self.index.byte_counts.remove_app(&change.id);

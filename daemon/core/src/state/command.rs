@@ -5,6 +5,7 @@
 use super::{Bounds, ClusterVersion};
 use crate::model::apps::app::App;
 use crate::model::apps::deployment::Deployment;
+use crate::model::apps::rehearsal::RehearsalChange;
 use crate::model::apps::rollout::RolloutStep;
 use crate::model::cluster::agent::{AgentInfo, Cordon, Maintenance};
 use crate::model::cluster::certificate::CertificateChange;
@@ -82,6 +83,8 @@ pub enum Command {
     ChangeReservation { agent: AgentId, changes: Vec<ReservationChange>, by: Option<FrameworkId>, at: Timestamp },
     /// Deletes, moves or imports volumes of apps and jobs, or makes a step of that.
     ChangeVolumes { change: Box<VolumeChange>, at: Timestamp },
+    /// Starts, extends or ends a rehearsal.
+    ChangeRehearsal { change: Box<RehearsalChange>, at: Timestamp },
     /// Replaces the keys of the cluster, or records those of nodes.
     ChangeKeys { change: Box<KeyChange>, at: Timestamp },
     /// Sets the destination of backups, or records what it has.
@@ -327,6 +330,7 @@ impl Command {
             | Self::ChangeUpgrade { at, .. }
             | Self::ChangeReservation { at, .. }
             | Self::ChangeVolumes { at, .. }
+            | Self::ChangeRehearsal { at, .. }
             | Self::ChangeKeys { at, .. }
             | Self::ChangeBackups { at, .. }
             | Self::SetNetwork { at, .. }

@@ -80,6 +80,7 @@ impl Command {
                 _ => Feature::Volumes,
             }),
             Self::SetNetwork { .. } | Self::AssignSubnet { .. } => used.add(Feature::ClusterNetwork),
+            Self::ChangeRehearsal { .. } => used.add(Feature::Rehearsals),
             Self::ChangeKeys { .. } => used.add(Feature::Rotations),
             Self::ChangeBackups { change, .. } => used.add(change.feature()),
             Self::ChangeCertificates { change: CertificateChange::SetHost { to: Some(to), .. }, .. }

@@ -47,6 +47,7 @@ use crate::model::apps::failures_by_agent::FailuresByAgent;
 use crate::model::apps::group::{Former, Group};
 use crate::model::apps::instance::Instance;
 use crate::model::apps::one_off::OneOff;
+use crate::model::apps::rehearsal::Rehearsal;
 use crate::model::apps::rollout::{Rollout, RolloutFailure};
 use crate::model::cluster::agent::Agent;
 use crate::model::cluster::certificate::Certificates;
@@ -222,6 +223,9 @@ pub struct ClusterState {
     /// The standbys of instances, by their [ids](crate::model::volumes::standby::StandbyId) as text.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub standbys: Table<String, Standby>,
+    /// The rehearsals that have not ended and the last that have, by their groups.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub rehearsals: Table<GroupId, Rehearsal>,
     /// Where backups go, and which there are.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub backups: Backups,
@@ -400,6 +404,7 @@ impl ClusterState {
 
     fn dispatch(&mut self, command: &Command, events: &mut EventSink) -> Result<(), Rejection> {
         self.check_contents(command)?;
+        self.check_seals(command)?;
         match command {
             Command::AdmitAgent { info, at } => self.admit_agent(info, *at, events),
             Command::MarkAgentUnreachable { agent, at } => self.mark_agent_unreachable(agent, *at, events),
@@ -429,6 +434,7 @@ impl ClusterState {
                 self.change_reservations(agent, changes, by.as_ref(), events)
             }
             Command::ChangeVolumes { change, at: _ } => self.change_volumes(change, events),
+            Command::ChangeRehearsal { change, at: _ } => self.change_rehearsal(change, events),
             Command::ChangeKeys { change, at: _ } => self.change_keys(change, events),
             Command::ChangeBackups { change, at: _ } => self.change_backups(change, events),
             Command::ChangeSettings { changes, at: _ } => self.change_settings(changes),

@@ -84,8 +84,8 @@ impl ClusterState {
             | Command::AcknowledgeNotices { .. } => 0,
             // So have certificates and backups, which must continue even if the state is full.
             Command::ChangeCertificates { .. } | Command::ChangeBackups { .. } => 0,
-            // And groups.
-            Command::ChangeGroups { .. } => 0,
+            // And groups and rehearsals.
+            Command::ChangeGroups { .. } | Command::ChangeRehearsal { .. } => 0,
             // `members` has unpacked these. Inside a list they are rejected.
             Command::Atomic(_) | Command::By { .. } => 0,
             // These add nothing that is counted, or are applied even if the state is full.

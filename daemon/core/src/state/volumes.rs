@@ -5,6 +5,7 @@ pub(super) mod data_nodes;
 pub(super) mod failovers;
 pub(super) mod kept_copies;
 pub(super) mod moves;
+pub(super) mod rehearsals;
 pub(super) mod seats;
 pub(super) mod standby_listings;
 pub(super) mod standbys;

@@ -228,6 +228,8 @@ pub enum Feature {
     ErrorLimits,
     /// `rollout.keepData`, its default for systems, and copies that expire.
     KeptData,
+    /// Changes are tried on sealed copies of apps and volumes.
+    Rehearsals,
     /// A node fetches what the replacement of an instance needs before that instance stops.
     Prefetches,
     /// Agents report how many containers their bridge takes.
@@ -325,7 +327,7 @@ impl Feature {
             | RuledOutJobs => 13,
             AddressesOfAllApps | RemovedDestinations | DataVersions => 14,
             RuledOutInRepairs => 14,
-            KeptData => 14,
+            KeptData | Rehearsals => 14,
             AppAddresses | Systems | Closures | SecretTemplates => 13,
             Ends | RestartLimits | Reruns => 14,
             Withdrawals | PortChecks | ConfirmedSettling => 14,

@@ -4,6 +4,7 @@
 //! A template only borrows. The definitions keep their own fields, because the order and the size of their JSON are replicated.
 
 use crate::model::apps::app::{App, Constraint};
+use crate::model::apps::rehearsal_path::original_of;
 use crate::model::cluster::ability::Ability;
 use crate::model::cluster::feature::{Feature, Newest};
 use crate::model::cluster::permissions::Privilege;
@@ -183,11 +184,12 @@ impl<'a> Template<'a> {
     }
 
     /// The name under which the [permissions](crate::model::cluster::permissions) of a node are looked up. Whoever may write one group chooses the names of
-    /// its jobs, and a framework the ids of its tasks. So these must not count alone: one could be the name of another job.
+    /// its jobs, and a framework the ids of its tasks. So these must not count alone: one could be the name of another job. The
+    /// copy of an app in a rehearsal has the name of that app.
     pub fn scope(&self) -> Cow<'a, str> {
         match (self.name, &self.options.group) {
             (None, _) => "a framework".into(),
-            (Some(name), None) => name.into(),
+            (Some(name), None) => original_of(name).into(),
             (Some(name), Some(group)) => format!("{group}/{name}").into(),
         }
     }

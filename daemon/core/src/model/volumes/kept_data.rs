@@ -13,7 +13,7 @@
 //! * What a return replaces stays as a copy. It has no end if an operator has asked for the return, because it has real writes.
 //! * Only a copy with a [`KeptCopy`] expires, and only while its volume is available and no rollout needs it.
 
-use crate::model::ids::{AgentId, AppId, TaskId, VolumeId};
+use crate::model::ids::{AgentId, AppId, GroupId, TaskId, VolumeId};
 use crate::model::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -78,6 +78,9 @@ pub struct Keeping {
     pub version: Timestamp,
     /// As in the [`DataGuard`].
     pub stops: bool,
+    /// Set if the copy is for [the rehearsal](crate::model::apps::rehearsal) with this group. Then no rollout waits for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<GroupId>,
 }
 
 /// What makes a superseded copy one that expires.

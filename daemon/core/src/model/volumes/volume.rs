@@ -11,7 +11,7 @@ use super::backup_subject::BackupSubject;
 use super::restore::{RestoreStatus, RestoreStep};
 use crate::model::ids::{AgentId, VolumeId};
 use crate::model::time::Timestamp;
-use crate::model::volumes::volume_transfer::Phase;
+use crate::model::volumes::volume_transfer::{Phase, Transfer};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -146,6 +146,12 @@ impl Volume {
     /// Its instance, whose volumes are backed up together.
     pub fn backup_subject(&self) -> BackupSubject {
         BackupSubject::Instance { owner: self.owner.clone(), instance: self.instance }
+    }
+
+    /// A transfer to its own node.
+    pub(crate) fn transfer_in_place(&self, id: &str, since: Timestamp) -> Transfer {
+        let (id, to, host) = (id.to_owned(), self.agent.clone(), self.host.clone());
+        Transfer { id, to, host, since, is_first: false, restore: None, keeping: None }
     }
 
     /// The status of the restore that replaces it, if there is one.

@@ -87,7 +87,7 @@ pub enum VolumeConflict {
     NodeLost { volume: String, host: String, is_removed: bool },
     #[error("{volume} {phase}")]
     Busy { volume: String, phase: String },
-    #[error("the drover on {host} is too old for keepData: install the newer one there")]
+    #[error("the drover on {host} is too old for keepData and rehearsals: install the newer one there")]
     CannotCopy { host: String },
     #[error("{host} is not up")]
     TargetLost { host: String },

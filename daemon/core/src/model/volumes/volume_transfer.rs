@@ -19,8 +19,9 @@
 
 use super::kept_data::Keeping;
 use super::restore::Restore;
+use super::volume_owner::VolumeOwner;
 use crate::model::cluster::agent::AgentInfo;
-use crate::model::ids::{AgentId, VolumeId};
+use crate::model::ids::{AgentId, GroupId, VolumeId};
 use crate::model::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -105,6 +106,11 @@ impl Phase {
         self.transfer()?.keeping.as_deref()
     }
 
+    /// The group of the rehearsal for which the transfer in progress makes a copy.
+    pub fn rehearsal(&self) -> Option<&GroupId> {
+        self.transfer()?.rehearsal()
+    }
+
     /// Whether a transfer is in progress that ends with another directory for the volume.
     pub fn changes_directory(&self) -> bool {
         self.transfer().is_some_and(|transfer| transfer.keeping.is_none())
@@ -134,6 +140,9 @@ impl Phase {
 /// Continues "the volume".
 impl fmt::Display for Phase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(group) = self.rehearsal() {
+            return write!(f, "is being copied for {group}");
+        }
         if let Some(keeping) = self.keeping() {
             return write!(f, "is being copied for a new version of {}", keeping.app);
         }
@@ -158,9 +167,28 @@ impl Transfer {
         Self { id, to: to.id.clone(), host: to.host.clone(), since, is_first: false, restore: None, keeping: None }
     }
 
-    /// The id of the directory that it writes for a volume.
+    /// The id of the directory that it writes for a volume. That for a rehearsal has another [stem](VolumeId::stem), so that it is never
+    /// taken for a directory of the original.
     pub fn copy_of(&self, volume: &VolumeId) -> VolumeId {
-        VolumeId::new(format!("{}{SEPARATOR}{}", volume.stem(), self.id))
+        match self.rehearsal() {
+            Some(_) => VolumeId::new(format!("{}-{}", self.id, volume.stem())),
+            None => VolumeId::new(format!("{}{SEPARATOR}{}", volume.stem(), self.id)),
+        }
+    }
+
+    /// The owner of the directory that it writes for a volume of `owner`.
+    pub fn owner_of_copy(&self, owner: &VolumeOwner) -> VolumeOwner {
+        match (self.rehearsal(), owner) {
+            (None, _) => owner.clone(),
+            (Some(group), VolumeOwner::App(id)) => VolumeOwner::App(id.below(group)),
+            (Some(group), VolumeOwner::Job { name, .. }) => {
+                VolumeOwner::Job { name: name.clone(), group: Some(owner.group().below(group)) }
+            }
+        }
+    }
+
+    fn rehearsal(&self) -> Option<&GroupId> {
+        self.keeping.as_ref()?.rehearsal.as_ref()
     }
 }
 

@@ -3,6 +3,7 @@
 //! Nothing here has an effect in a cluster without notifiers and pings, so logs of earlier versions lead to the same state as before.
 //! The constants are part of the replicated behaviour: they may only change with the cluster version.
 
+use crate::model::apps::rehearsal_path::is_copy;
 use crate::model::cluster::feature::Feature;
 use crate::model::cluster::notice::{Alarm, Cause, Notice, PROBLEMS_MAX, Queue, Receipt, Subject};
 use crate::model::cluster::notifier::{NAMED_MAX, Notifier, is_mail_address, without_name};
@@ -67,6 +68,7 @@ impl ClusterState {
     /// Whether a subject names the notifier, or the notifier covers it.
     fn gets_notices(&self, notifier: &Notifier, subject: &Subject) -> bool {
         match subject {
+            Subject::App(id) if is_copy(id.as_str()) => false,
             Subject::App(id) => self.apps.get(id).is_some_and(|record| {
                 record.app.notify.notifiers.contains(&notifier.name) || notifier.covers_path(id.as_str())
             }),

@@ -1,6 +1,7 @@
 //! [`KeepChange`]: makes the [copies that a rollout keeps](crate::model::volumes::kept_data), returns to them, and lets them expire.
 
 use super::volume_changes::{copy_of, report};
+use crate::model::apps::rehearsal::RehearsalStage;
 use crate::model::apps::rollout::{Held, RolloutPhase};
 use crate::model::cluster::ability::Ability;
 use crate::model::ids::{AppId, TaskId, VolumeId};
@@ -70,20 +71,26 @@ impl ClusterState {
         if self.room_for_copies() < volumes.len() {
             return Err(VolumeConflict::TooMany);
         }
-        volumes.into_iter().try_for_each(|volume| {
+        volumes.into_iter().try_for_each(|volume| self.check_copyable(volume))
+    }
+
+    /// Whether the node of a volume can start to copy it.
+    pub(crate) fn check_copyable(&self, volume: &Volume) -> Result<(), VolumeConflict> {
             self.check_agent_of(self.idle_volume(&volume.id)?)?;
             let (name, host) = (volume.to_string(), volume.host.clone());
             if !self.can_copy(volume) {
                 return Err(VolumeConflict::CannotCopy { host });
             }
             if self.is_available(volume) { Ok(()) } else { Err(VolumeConflict::NoDirectory { volume: name, host }) }
-        })
     }
 
     /// Whether a rollout still waits for the transfer of this volume; true for other transfers. Before its stop, an instance must also still be
     /// due for it: another version may not fit, or may lack its image.
     pub fn is_transfer_wanted(&self, volume: &Volume) -> bool {
         let Some(keeping) = volume.phase.keeping() else { return true };
+        if let Some(group) = &keeping.rehearsal {
+            return self.rehearsals.get(group).is_some_and(|rehearsal| rehearsal.stage == RehearsalStage::Copying);
+        }
         let Some(record) = self.apps.get(&keeping.app) else { return false };
         let is_same = |guard: &DataGuard| {
             guard.stage == GuardStage::Due && (guard.version, guard.stops) == (keeping.version, keeping.stops)
@@ -124,7 +131,7 @@ impl ClusterState {
                 require(self.volumes_in_transfer(set).next().is_none() && self.copies.kept.values().all(|it| it.set != *set))?;
                 self.check_copy(record)?;
                 let volumes = self.covered_volumes(&record.app);
-                volumes.into_iter().try_for_each(|volume| self.check_start(&volume.id, &transfer_of(volume, set, *version)))
+                volumes.into_iter().try_for_each(|volume| self.check_start(&volume.id, &volume.transfer_in_place(set, *version)))
             }
             KeepChange::FinishCopy { set, .. } => {
                 require(self.volumes_in_transfer(set).next().is_some())?;
@@ -156,7 +163,10 @@ impl ClusterState {
     pub(super) fn change_kept(&mut self, change: &KeepChange, events: &mut EventSink) {
         match change {
             KeepChange::StartCopy { app, set, .. } => self.start_copy(app, set, events),
-            KeepChange::FinishCopy { set, moment } => self.finish_copy(set, *moment, events),
+            KeepChange::FinishCopy { set, moment } => match self.rehearsal_of_transfer(set) {
+                Some(group) => self.finish_copy_for_rehearsal(&group, *moment, events),
+                None => self.finish_copy(set, *moment, events),
+            },
             KeepChange::EndTrial { app, reason, task, .. } => {
                 let stage = GuardStage::Ending { reason: reason.clone(), task: task.clone() };
                 let guard = self.guard_of(app).map(|guard| DataGuard { stage, ..guard });
@@ -181,6 +191,9 @@ impl ClusterState {
 
     /// Must be called before a transfer is aborted. A copy that has lost its node or its rollout is no failure: it starts again if it is still due.
     pub(super) fn record_aborted_copy(&mut self, transfer: &str, why: &str) {
+        if let Some(group) = self.rehearsal_of_transfer(transfer) {
+            return self.end_rehearsal(&group, &format!("its volumes could not be copied: {why}"));
+        }
         let has_failed = self.volumes_in_transfer(transfer).all(|it| self.is_available(it) && self.is_transfer_wanted(it));
         let keeping = self.volumes_in_transfer(transfer).next().and_then(|volume| volume.phase.keeping());
         let Some(app) = keeping.filter(|_| has_failed).map(|keeping| keeping.app.clone()) else { return };
@@ -199,9 +212,9 @@ impl ClusterState {
     fn start_copy(&mut self, app: &AppId, set: &str, events: &mut EventSink) {
         let Some((record, guard)) = self.apps.share(app).zip(self.guard_of(app)) else { return };
         let before = record.app.last_config_change_at;
-        let keeping = Arc::new(Keeping { app: app.clone(), before, version: guard.version, stops: guard.stops });
+        let keeping = Arc::new(Keeping { app: app.clone(), before, version: guard.version, stops: guard.stops, rehearsal: None });
         for volume in self.covered_volumes(&record.app).into_iter().cloned().collect_vec() {
-            let transfer = Transfer { keeping: Some(Arc::clone(&keeping)), ..transfer_of(&volume, set, events.at) };
+            let transfer = Transfer { keeping: Some(Arc::clone(&keeping)), ..volume.transfer_in_place(set, events.at) };
             self.set_phase(&volume.id, Phase::Copying(Box::new(transfer)), events);
         }
     }
@@ -269,9 +282,4 @@ impl ClusterState {
             rollout.seats.clear();
         }
     }
-}
-
-fn transfer_of(volume: &Volume, id: &str, since: Timestamp) -> Transfer {
-    let (id, to, host) = (id.to_owned(), volume.agent.clone(), volume.host.clone());
-    Transfer { id, to, host, since, is_first: false, restore: None, keeping: None }
 }

@@ -365,8 +365,13 @@ impl ClusterState {
             Some(Source::Archive) => "import on",
             Some(Source::Node) | None => "move to",
         };
+        // The rehearsal has the reason, and nothing is wrong with the original.
+        let phase = match volume.phase.rehearsal() {
+            Some(_) => Phase::Ready,
+            None => Phase::Aborted(format!("the {what} {} was aborted: {why}", copy.host)),
+        };
         self.record_end_of_restore(volume.restore_status(RestoreStep::Aborted(why.to_owned())));
-        self.set_phase(id, Phase::Aborted(format!("the {what} {} was aborted: {why}", copy.host)), events);
+        self.set_phase(id, phase, events);
         self.discard(copy);
         if is_first {
             self.take_volume(id);
@@ -385,7 +390,8 @@ impl ClusterState {
 pub(super) fn copy_of(volume: &Volume) -> Option<(Volume, bool)> {
     let transfer = volume.phase.transfer()?;
     let (id, agent, host) = (transfer.copy_of(&volume.id), transfer.to.clone(), transfer.host.clone());
-    Some((Volume { id, agent, host, phase: Phase::Ready, ..volume.clone() }, transfer.is_first))
+    let owner = transfer.owner_of_copy(&volume.owner);
+    Some((Volume { id, owner, agent, host, phase: Phase::Ready, ..volume.clone() }, transfer.is_first))
 }
 
 pub(super) fn report(volume: &Volume, event: VolumeEvent, events: &mut EventSink) {

@@ -1,6 +1,7 @@
 //! What the directories that agents list mean for the [copies](crate::model::volumes::volume_copy) of volumes, and which copy needs no operator.
 
 use super::standby_listings::rounds_in;
+use crate::model::apps::rehearsal_path::id_of;
 use crate::model::cluster::ability::Ability;
 use crate::model::cluster::feature::Feature;
 use crate::model::ids::{AgentId, JobName, VolumeId};
@@ -168,7 +169,10 @@ impl ClusterState {
             volume.phase.transfer().is_some_and(|transfer| transfer.copy_of(&volume.id) == *id)
                 || self.is_directory_of_round(volume, id)
         };
-        self.volumes.contains_key(id) || self.discarded.contains_key(id) || self.volume_with_stem(id).is_some_and(writes)
+        let for_rehearsals = || self.rehearsals.keys().flat_map(|group| self.volumes_in_transfer(id_of(group)));
+        self.volumes.contains_key(id)
+            || self.discarded.contains_key(id)
+            || self.volume_with_stem(id).into_iter().chain(for_rehearsals()).any(writes)
     }
 
     /// The volume that has had this directory, or that a transfer has copied to it.

@@ -1,5 +1,6 @@
 //! Who may reach whom on the cluster network. Nodes enforce it where a connection is opened.
 
+use crate::model::apps::rehearsal_path::is_copy;
 use crate::model::ids::{AppId, BadName, GroupId, JobName, NAME_BYTES_MAX, Role};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -81,9 +82,13 @@ impl Scope {
             || self.0.strip_prefix(other.as_str()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
-    /// The names under which others can admit a task of this scope: its zone, and each scope around it.
+    /// The names under which others can admit a task of this scope: its zone, and each scope around it. No `reachableFrom` admits a
+    /// task of a rehearsal.
     pub fn audiences(&self) -> BTreeSet<String> {
         let text = self.as_str();
+        if is_copy(text) {
+            return self.admitted(&[]).collect();
+        }
         let around = text.match_indices('/').map(|(at, _)| &text[..at]).filter(|path| !path.is_empty());
         around.chain(["/", text]).map(str::to_owned).chain(self.admitted(&[])).collect()
     }
@@ -95,7 +100,7 @@ impl Scope {
 
     /// Whether a task of this scope may open connections to one of `target`, whose definition has `reachable_from`.
     pub fn may_reach(&self, target: &Scope, reachable_from: &[Scope]) -> bool {
-        self.zone() == target.zone() || reachable_from.iter().any(|allowed| self.is_within(allowed))
+        self.zone() == target.zone() || (!is_copy(&self.0) && reachable_from.iter().any(|allowed| self.is_within(allowed)))
     }
 }
 
