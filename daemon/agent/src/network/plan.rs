@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn the_audiences_follow_the_rule_of_who_may_reach_whom() {
-        let apps = ["/a", "/b", "/shop/db", "/shop/eu/web", "/shopping/web"];
+        let apps = ["/a", "/b", "/shop/db", "/shop/eu/web", "/shopping/web", "/rehearsal--1a2b3c4d/shop/db"];
         let scope = |text: &str| Scope::resolve(text, &GroupId::root()).unwrap();
         let (address, lists) =
             (Ipv4Addr::new(10, 208, 2, 3), [&[][..], &["/"], &["/shop"], &["/shop/eu", "/a"], &["role:spark"]]);

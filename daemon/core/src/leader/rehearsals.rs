@@ -23,7 +23,12 @@ const COMPARED_MAX: usize = 100;
 
 impl Scheduler {
     /// The next steps of all rehearsals. Must be called after the launches of a decision.
-    pub(super) fn tend_rehearsals(&self, state: &ClusterState, at: Timestamp, new_id: &mut dyn FnMut() -> String) -> Vec<Command> {
+    pub(super) fn tend_rehearsals(
+        &self,
+        state: &ClusterState,
+        at: Timestamp,
+        new_id: &mut dyn FnMut() -> String,
+    ) -> Vec<Command> {
         let mut commands = Vec::new();
         for rehearsal in state.rehearsals.values() {
             let group = &rehearsal.group;

@@ -57,6 +57,7 @@ mod ports;
 mod progress;
 mod quotas;
 mod rebalance;
+mod rehearsals;
 mod replacing;
 mod requests;
 mod resizes;

@@ -368,7 +368,8 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
                 apps.map(Object::App).chain(of_apps).chain(data).collect_vec()
             }
             RehearsalChange::ExtendRehearsal { group, .. } | RehearsalChange::EndRehearsal { group, .. } => {
-                let apps = state.rehearsals.get(group).map(|rehearsal| rehearsal.originals.keys().map(Object::App).collect_vec());
+                let apps =
+                    state.rehearsals.get(group).map(|rehearsal| rehearsal.originals.keys().map(Object::App).collect_vec());
                 apps.unwrap_or_else(|| vec![Object::Cluster])
             }
             RehearsalChange::ClearRehearsal { .. } => vec![Object::Cluster],

@@ -55,12 +55,14 @@ pub fn start(
         let of_new = new.map(App::obstacles_to_seal).unwrap_or_default();
         let of_old = old.map(App::obstacles_to_seal).unwrap_or_default();
         let when = if new.is_some() { "in the version that runs, " } else { "" };
-        let mut reasons = of_new.iter().cloned().chain(of_old.difference(&of_new).map(|why| format!("{when}{why}"))).collect_vec();
+        let mut reasons =
+            of_new.iter().cloned().chain(of_old.difference(&of_new).map(|why| format!("{when}{why}"))).collect_vec();
         let length_max = NAME_BYTES_MAX - group.as_str().len();
         reasons.extend((id.as_str().len() > length_max).then(|| format!("its id must have at most {length_max} bytes")));
         reasons.extend(is_copy(id.as_str()).then(|| "it is part of a rehearsal; name the original".to_owned()));
         obstacles.extend(reasons.into_iter().map(|why| (id.clone(), why)));
-        volumes.extend(old.into_iter().chain(new).flat_map(|app| data_of(state, app)).map(|volume| (volume.id.clone(), volume)));
+        volumes
+            .extend(old.into_iter().chain(new).flat_map(|app| data_of(state, app)).map(|volume| (volume.id.clone(), volume)));
     }
     if !obstacles.is_empty() {
         return Err(StartError::Obstacles(obstacles));
@@ -146,7 +148,11 @@ fn changes_in(commands: &[Command]) -> BTreeMap<&AppId, &AppChange> {
 
 /// The apps to copy: the groups of those that change, or of all in the files if none does, and what these depend on. The root is no such
 /// group: of its own apps, only those in the files count.
-fn members<'a>(state: &'a ClusterState, named: &'a [AppId], changes: &BTreeMap<&'a AppId, &'a AppChange>) -> BTreeSet<&'a AppId> {
+fn members<'a>(
+    state: &'a ClusterState,
+    named: &'a [AppId],
+    changes: &BTreeMap<&'a AppId, &'a AppChange>,
+) -> BTreeSet<&'a AppId> {
     let mut open: Vec<&AppId> = if changes.is_empty() { named.iter().collect() } else { changes.keys().copied().collect() };
     for group in open.iter().map(|id| id.group()).collect::<BTreeSet<_>>() {
         match group == GroupId::root() {

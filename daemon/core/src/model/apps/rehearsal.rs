@@ -25,7 +25,7 @@ pub const KEEP_MAX: Millis = Millis::from_secs(7 * 86_400);
 pub const REHEARSALS_MAX: usize = 20;
 
 /// The largest report, in bytes.
-pub const REPORT_BYTES_MAX: usize = 64 << 10;
+pub const REPORT_BYTES_MAX: usize = 256 << 10;
 
 /// A rehearsal in the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,7 +76,7 @@ pub struct Report {
 pub enum RehearsalChange {
     /// Records a rehearsal, and starts to copy these volumes. Rejected if an original has changed.
     StartRehearsal { rehearsal: Rehearsal, volumes: Vec<VolumeId> },
-    /// Sets when it expires. Rejected if it has a report.
+    /// Sets when it expires, and ends it if that is now. Rejected if it has a report.
     ExtendRehearsal { group: GroupId, until: Timestamp, report: Option<Report> },
     /// Lets the leader remove its apps and volumes.
     EndRehearsal { group: GroupId, why: String },
@@ -96,7 +96,13 @@ impl fmt::Display for RehearsalChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::StartRehearsal { rehearsal, volumes } => {
-                write!(f, "start {} with copies of {} apps and {} volumes", rehearsal.group, rehearsal.originals.len(), volumes.len())
+                write!(
+                    f,
+                    "start {} with copies of {} apps and {} volumes",
+                    rehearsal.group,
+                    rehearsal.originals.len(),
+                    volumes.len()
+                )
             }
             Self::ExtendRehearsal { group, until, .. } => write!(f, "keep {group} until {until}"),
             Self::EndRehearsal { group, why } => write!(f, "end {group}: {why}"),

@@ -76,12 +76,12 @@ impl ClusterState {
 
     /// Whether the node of a volume can start to copy it.
     pub(crate) fn check_copyable(&self, volume: &Volume) -> Result<(), VolumeConflict> {
-            self.check_agent_of(self.idle_volume(&volume.id)?)?;
-            let (name, host) = (volume.to_string(), volume.host.clone());
-            if !self.can_copy(volume) {
-                return Err(VolumeConflict::CannotCopy { host });
-            }
-            if self.is_available(volume) { Ok(()) } else { Err(VolumeConflict::NoDirectory { volume: name, host }) }
+        self.check_agent_of(self.idle_volume(&volume.id)?)?;
+        let (name, host) = (volume.to_string(), volume.host.clone());
+        if !self.can_copy(volume) {
+            return Err(VolumeConflict::CannotCopy { host });
+        }
+        if self.is_available(volume) { Ok(()) } else { Err(VolumeConflict::NoDirectory { volume: name, host }) }
     }
 
     /// Whether a rollout still waits for the transfer of this volume; true for other transfers. Before its stop, an instance must also still be
@@ -131,7 +131,9 @@ impl ClusterState {
                 require(self.volumes_in_transfer(set).next().is_none() && self.copies.kept.values().all(|it| it.set != *set))?;
                 self.check_copy(record)?;
                 let volumes = self.covered_volumes(&record.app);
-                volumes.into_iter().try_for_each(|volume| self.check_start(&volume.id, &volume.transfer_in_place(set, *version)))
+                volumes
+                    .into_iter()
+                    .try_for_each(|volume| self.check_start(&volume.id, &volume.transfer_in_place(set, *version)))
             }
             KeepChange::FinishCopy { set, .. } => {
                 require(self.volumes_in_transfer(set).next().is_some())?;
@@ -212,7 +214,8 @@ impl ClusterState {
     fn start_copy(&mut self, app: &AppId, set: &str, events: &mut EventSink) {
         let Some((record, guard)) = self.apps.share(app).zip(self.guard_of(app)) else { return };
         let before = record.app.last_config_change_at;
-        let keeping = Arc::new(Keeping { app: app.clone(), before, version: guard.version, stops: guard.stops, rehearsal: None });
+        let keeping =
+            Arc::new(Keeping { app: app.clone(), before, version: guard.version, stops: guard.stops, rehearsal: None });
         for volume in self.covered_volumes(&record.app).into_iter().cloned().collect_vec() {
             let transfer = Transfer { keeping: Some(Arc::clone(&keeping)), ..volume.transfer_in_place(set, events.at) };
             self.set_phase(&volume.id, Phase::Copying(Box::new(transfer)), events);

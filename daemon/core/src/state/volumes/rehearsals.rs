@@ -21,7 +21,9 @@ impl ClusterState {
     pub fn tasks_of_rehearsal<'a>(&'a self, group: &GroupId) -> impl Iterator<Item = &'a Task> + use<'a> {
         let prefix = TaskId::new(format!("{}_", group.as_str().trim_start_matches('/')));
         let tasks = self.tasks.range::<TaskId>(prefix.clone()..).map(|(_, task)| task);
-        tasks.take_while(move |task| task.id.as_str().starts_with(prefix.as_str())).filter(|task| is_copy(task.spec.workload.name()))
+        tasks
+            .take_while(move |task| task.id.as_str().starts_with(prefix.as_str()))
+            .filter(|task| is_copy(task.spec.workload.name()))
     }
 
     /// Its volumes, and the copies of these. Looks at all volumes.
@@ -83,6 +85,9 @@ impl ClusterState {
                         rehearsal.until = *until;
                     }
                 }
+                if *until <= events.at {
+                    self.end_rehearsal(group, "it was not to be kept");
+                }
             }
             RehearsalChange::EndRehearsal { group, why } => {
                 self.rehearsals.get(group).filter(|rehearsal| rehearsal.is_active()).ok_or_else(stale)?;
@@ -142,7 +147,9 @@ impl ClusterState {
         }
         if self.rehearsals.values().filter(|other| other.stage != RehearsalStage::Ended).count() >= REHEARSALS_MAX {
             let remedy = "end one with `drover rehearsals end`";
-            return Err(Rejection::LimitReached(format!("the cluster has {REHEARSALS_MAX} rehearsals, the most it takes; {remedy}")));
+            return Err(Rejection::LimitReached(format!(
+                "the cluster has {REHEARSALS_MAX} rehearsals, the most it takes; {remedy}"
+            )));
         }
         let app = rehearsal.originals.keys().next().filter(|_| self.changed_originals(rehearsal).next().is_none());
         let (app, at) = (app.ok_or_else(stale)?.clone(), events.at);
