@@ -48,6 +48,7 @@ mod one_offs;
 mod plan;
 mod progress;
 mod rebalance;
+mod rehearsal;
 mod repair;
 pub(crate) mod resource_limits;
 mod role;
@@ -114,6 +115,10 @@ pub use one_offs::{OneOff, OneOffCommand, OneOffQueued, kind_name as one_off_kin
 pub use plan::{ChangeKind, FieldChange, Plan, PlannedChange, PlannedPull, changed_fields};
 pub use progress::{DeployProgress, InstanceProgress, LastFailure, WayBack};
 pub use rebalance::{InstanceMove, RebalancePlan, RebalanceRequest, RebalancedApp};
+pub use rehearsal::{
+    Rehearsal, RehearsalAction, RehearsalChanged, RehearsalReport, RehearsalRequest, RehearsalStep, RehearsalTest, Rehearsals,
+    RehearsedApp,
+};
 pub use repair::{
     BackfillRequest, PlannedSlot, Repair, RepairCancelled, RepairKind, RepairPlan, RepairState, RerunRequest, SkipRequest,
     SkipResult,

@@ -25,6 +25,7 @@ pub mod secret;
 pub mod units;
 pub mod v2;
 
+pub use drover_core::model::apps::{rehearsal, rehearsal_path};
 pub use drover_core::model::cluster::reflinks;
 pub use drover_core::model::cluster::settings;
 pub use drover_core::model::tasks::references;

@@ -305,6 +305,12 @@ table! {
         // Writes nothing, but reveals whether a guessed value is that of an environment variable.
         /// What applying the definitions would change.
         Plan POST "/drover/v1/plan" WriteApps, () d::ApplyRequest => d::Plan { body_limit: BodyLimit::Proposal, only_reads: true };
+        /// The rehearsals, with their reports.
+        ListRehearsals GET "/drover/v1/rehearsals" Read, () () => d::Rehearsals;
+        /// Starts the rehearsal of a change: copies the volumes of its apps into a sealed group.
+        StartRehearsal POST "/drover/v1/rehearsals" WriteApps, () d::RehearsalRequest => d::RehearsalChanged { body_limit: BodyLimit::Proposal };
+        /// Makes a step of a rehearsal.
+        ChangeRehearsal POST "/drover/v1/rehearsals/{id}" WriteApps, (id) d::RehearsalStep => d::RehearsalChanged { body_limit: BodyLimit::Proposal };
         /// Deletes the apps, jobs and notifiers that a set of files names, and lists their data.
         DeleteStack POST "/drover/v1/delete" WriteApps, () d::DeleteRequest => d::Deletion { body_limit: BodyLimit::Proposal };
         /// The files of an app or a job with their contents, for a caller that may change it.

@@ -39,6 +39,7 @@ bodies! {
     UpgradeRequest UpgradeCancellation UpgradeStatus
     RerunRequest SkipRequest BackfillRequest RepairPlan SkipResult RepairCancelled
     DeleteRequest Deletion
+    RehearsalRequest RehearsalStep RehearsalChanged Rehearsals
     JobHistory RecordedChanges Losses
     Secrets SecretValue GenerateRequest SecretChange
     Settings SettingsRequest Urls

@@ -109,6 +109,7 @@ impl CommandLog {
             }
             Command::Atomic(_)
             | Command::ChangeRepair { .. }
+            | Command::ChangeRehearsal { .. }
             | Command::ChangeVolumes { .. }
             | Command::ChangeBackups { .. }
             | Command::ChangeGroups { .. }
@@ -188,6 +189,7 @@ fn describe(command: &Command) -> String {
             AttemptReport::Progress { elements } => format!("record the progress of task {task}: {elements} elements"),
             AttemptReport::TimedOut => format!("time out the callback of task {task}"),
         },
+        Command::ChangeRehearsal { change, .. } => change.to_string(),
         Command::ChangeRepair { change, .. } => match change.as_ref() {
             RepairChange::Start(repair) => format!("start {}", repair.tag),
             RepairChange::StartJob { tag, slot, job } => format!("continue {tag} with job {job} for {slot}"),

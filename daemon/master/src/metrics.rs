@@ -185,6 +185,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::AssignNodes { .. } => "assign-nodes",
         Command::StopRun { .. } => "stop-run",
         Command::ReportAttempt { .. } => "report-attempt",
+        Command::ChangeRehearsal { .. } => "change-rehearsal",
         Command::ChangeRepair { .. } => "change-repair",
         Command::ChangeVolumes { .. } => "change-volumes",
         Command::ChangeBackups { .. } => "change-backups",

@@ -56,6 +56,9 @@ pub struct ApplyRequest {
     /// The same, for files that get the version of the definitions, and lose what a task has written.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub overwrite_files: Vec<String>,
+    /// The id of a rehearsal of this request. Apps are only changed if it has passed, and if none of its originals has changed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<String>,
     /// Only validate, and return the changes. [`Plan`](super::Plan) is more detailed.
     #[serde(default)]
     pub dry_run: bool,

@@ -218,6 +218,8 @@ fn needs_committed_state(command: &Command) -> bool {
         | Command::ScheduleMaintenance { .. }
         | Command::ChangeUpgrade { .. }
         | Command::ChangeKeys { .. } => true,
+        // The leader may have ended it meanwhile.
+        Command::ChangeRehearsal { .. } => true,
         // The runs that have started or finished meanwhile.
         Command::SkipSlots { .. }
         | Command::AssignNodes { .. }
@@ -340,6 +342,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::SkipSlots { .. }
         | Command::AssignNodes { .. }
         | Command::ChangeRepair { .. }
+        | Command::ChangeRehearsal { .. }
         | Command::ReportAttempt { .. }
         | Command::RetryRun { .. }
         | Command::FinishRun { .. }

@@ -157,6 +157,7 @@ fn is_always_logged(command: &Command) -> bool {
             | Command::ChangeUpgrade { .. }
             | Command::ChangeKeys { .. }
             | Command::ChangeVolumes { .. }
+            | Command::ChangeRehearsal { .. }
             | Command::ChangeBackups { .. }
             | Command::ChangeCertificates { .. }
             | Command::SetQuotas { .. }

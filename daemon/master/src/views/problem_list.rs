@@ -1,6 +1,7 @@
 //! The list of problems, and their kinds. [`super::problems`] fills it.
 
 use drover_api::drover::{Severity, Subject, SubjectKind, Warning};
+use drover_core::model::apps::rehearsal_path::is_copy;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -152,8 +153,8 @@ impl Problems {
             if self.count(kind)
                 && let Some(warning) = warning(subject)
             {
-                let key = kind.key(warning.subject.as_ref().map_or("", |subject| subject.name.as_str()));
-                self.rows.push(Row { kind, key, warning });
+                let name = warning.subject.as_ref().map(|subject| subject.name.clone()).unwrap_or_default();
+                self.push(kind, &name, warning);
             }
         }
     }
@@ -161,7 +162,7 @@ impl Problems {
     /// Adds a problem with something of which its subject can have several: a disk, a volume or a host name.
     pub(super) fn add_named(&mut self, kind: Kind, name: &str, warning: Warning) {
         if self.count(kind) {
-            self.rows.push(Row { kind, key: kind.key(name), warning });
+            self.push(kind, name, warning);
         }
     }
 
@@ -194,6 +195,15 @@ impl Problems {
     /// The same for a response.
     pub(super) fn to_api(&self) -> Vec<Warning> {
         self.by_harm().map(|row| Warning { code: Some(row.kind.code().to_owned()), ..row.warning.clone() }).collect_vec()
+    }
+
+    /// Gives a counted problem its row. What fails in a rehearsal is no problem of the cluster, and no alert may count it.
+    fn push(&mut self, kind: Kind, name: &str, warning: Warning) {
+        if is_copy(name) {
+            self.counts.entry(kind).and_modify(|count| *count -= 1);
+        } else {
+            self.rows.push(Row { kind, key: kind.key(name), warning });
+        }
     }
 
     /// Counts a problem, and returns whether it gets a row.

@@ -1,4 +1,4 @@
-//! Makes the [copies that rollouts wait for](drover_core::model::volumes::kept_data). The state has the phase, so a new leader continues,
+//! Makes the [copies that rollouts wait for](drover_core::model::volumes::kept_data), and those of rehearsals. The state has the phase, so a new leader continues,
 //! and every step can be repeated.
 
 use super::volume_transfers::{Interruptions, VolumeTransfers, copy_moment, place_of, place_of_copy};

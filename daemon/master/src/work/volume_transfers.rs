@@ -330,11 +330,11 @@ pub(crate) fn place_of(volume: &Volume) -> Place {
 
 /// Where a transfer writes it.
 pub(crate) fn place_of_copy(volume: &Volume, transfer: &Transfer) -> Place {
-    let (id, group) = (transfer.copy_of(&volume.id), volume.owner.group().to_string());
+    let (id, owner) = (transfer.copy_of(&volume.id), transfer.owner_of_copy(&volume.owner));
     let record = VolumeRecord {
         id: id.clone(),
-        volume: volume.to_string(),
-        group,
+        volume: owner.reference(&volume.name, volume.instance),
+        group: owner.group().to_string(),
         size_bytes: volume.size,
         files: Vec::new(),
         standby: None,

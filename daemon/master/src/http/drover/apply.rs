@@ -13,6 +13,7 @@ mod network_warnings;
 mod notifier_warnings;
 mod partial;
 mod port_warnings;
+pub(super) mod rehearsed;
 #[cfg(test)]
 mod tests;
 
@@ -168,6 +169,7 @@ fn plan(
         planned => return Err(errors::problem(request, invalid, planned.err().unwrap_or_default())),
     };
     plan.commands = plan.commands.into_iter().map(|command| definitions.contents.add_to(command, state)).collect_vec();
+    request.rehearsal.iter().try_for_each(|id| rehearsed::check(state, id, &plan.commands))?;
     // `POST /plan` proposes nothing, but must report this error, too.
     ProposeError::check_cluster_version(state, &plan.commands)?;
     plan.warnings.extend(job_warnings::of(state, &plan.commands));

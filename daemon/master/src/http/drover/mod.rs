@@ -25,6 +25,7 @@ mod operations;
 mod plan;
 mod principals;
 mod rebalance;
+mod rehearsals;
 mod repairs;
 mod roles;
 mod rollouts;

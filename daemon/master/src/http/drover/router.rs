@@ -3,8 +3,8 @@
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
     agent_details, apply, backups, certificates, closures, data_rollbacks, deletion, drains, files, graph, history, images,
-    join_tokens, logs, machines, network_test, notifiers, one_offs, plan, principals, rebalance, repairs, roles, rollouts,
-    rotation, runs, schedule, secrets, services, settings, state, traffic, upgrades, volumes, why, why_framework,
+    join_tokens, logs, machines, network_test, notifiers, one_offs, plan, principals, rebalance, rehearsals, repairs, roles,
+    rollouts, rotation, runs, schedule, secrets, services, settings, state, traffic, upgrades, volumes, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -105,6 +105,9 @@ async fn respond(
         }
         Drover::ShowFiles => ok::<r::ShowFiles>(&api.read(|state| files::show(state, &caller.grant, &parameters))?),
         Drover::Plan => ok::<r::Plan>(&plan::plan(api, caller, &body).await?),
+        Drover::ListRehearsals => ok::<r::ListRehearsals>(&api.read(|state| rehearsals::list(state, &caller.grant))),
+        Drover::StartRehearsal => ok::<r::StartRehearsal>(&rehearsals::start(api, caller, &body).await?),
+        Drover::ChangeRehearsal => ok::<r::ChangeRehearsal>(&rehearsals::step(api, caller, id, &body).await?),
         Drover::DeleteStack => ok::<r::DeleteStack>(&deletion::delete(api, caller, &body).await?),
         Drover::ListJobs => ok::<r::ListJobs>(&run_blocking(api, move |api| views::jobs(api, &parameters)).await?),
         Drover::ShowJob => ok::<r::ShowJob>(&views::job(api, id)?),
@@ -306,6 +309,8 @@ pub(in crate::http) fn decide_on(
         Drover::CancelRepair => repairs::cancel(&repair).map(|planned| Vec::from_iter(planned.command)),
         Drover::Apply => apply::plan_on(state, body, now).map(|plan| plan.commands),
         Drover::Plan => apply::plan_on(state, body, now).map(|plan| plan::describe(state, &plan)).map(|_| Vec::new()),
+        Drover::StartRehearsal => rehearsals::plan_on(state, None, body, now).map(|(command, _)| Vec::from_iter(command)),
+        Drover::ChangeRehearsal => rehearsals::plan_on(state, Some(id.as_str()), body, now).map(|(command, _)| Vec::from_iter(command)),
         Drover::DeleteStack => deletion::plan_on(state, body, now).map(|(commands, _)| commands),
         Drover::ShowFiles => files::show(state, &Grant::Admin, &query(head)).map(|_| Vec::new()),
         Drover::ChangeRollout => rollouts::plan(state, &app_id(id), body, now).map(|(command, _)| Vec::from_iter(command)),
@@ -349,7 +354,7 @@ pub(in crate::http) fn decide_on(
         | Drover::ShowRotation | Drover::RemoveCompromised | Drover::TakeRecoveryKey
         | Drover::ListBackups | Drover::CreateBackups | Drover::CheckBackups | Drover::RemoveDestination | Drover::CancelBackups
         | Drover::ListClosures | Drover::UploadClosures | Drover::ShowTraffic | Drover::MakeRecoveryKey
-        | Drover::ShowMachine | Drover::RetireMachine
+        | Drover::ShowMachine | Drover::RetireMachine | Drover::ListRehearsals
         | Drover::ShowOnlyFile | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::ShowUpgrade | Drover::TestNetwork
         | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret | Drover::ListCertificates | Drover::RetryCertificate
         | Drover::ListNotifiers | Drover::ShowNotifier | Drover::TestNotifier | Drover::DeleteNotifier
