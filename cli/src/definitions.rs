@@ -19,6 +19,7 @@ pub(crate) mod project_guard;
 mod project_ports;
 mod project_volumes;
 pub(crate) mod record;
+pub(crate) mod rehearse;
 pub(crate) mod schema;
 pub(crate) mod sources;
 pub(crate) mod spelling;

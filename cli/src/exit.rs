@@ -54,7 +54,7 @@ pub(crate) const TABLE: &str =
      `plan --without`: something would wait for its data
   4  no such app, job, task or node, or the name is ambiguous
   5  no node offers what the task needs; `plan --fits`: something does not fit; `plan --without`: something would fail
-  6  the deployment has failed or was cancelled, or an app of it keeps failing
+  6  the deployment or the rehearsal has failed or was cancelled, or an app of it keeps failing
  69  no leader, or no master can be reached
  77  permission denied
 124  timeout, or a rollout waits for `apps promote` or `apps resume`; the change continues in the cluster

@@ -16,7 +16,7 @@ const SUBJECTS: &[(&str, &[&str])] = &[
     ("Definitions", &["validate", "delete", "convert", "schema", "groups", "secrets"]),
     ("Running tasks", &["tasks", "cp", "forward", "files"]),
     ("Monitoring", &["top", "events", "notifiers"]),
-    ("Data", &["volumes", "backups"]),
+    ("Data", &["volumes", "backups", "rehearse", "rehearsals"]),
     ("Traffic", &["proxy", "services", "network"]),
     ("Machines", &["cluster", "nodes", "masters", "token", "doctor"]),
     ("Software", &["images", "closures"]),
@@ -113,7 +113,8 @@ mod tests {
             let help = help(words);
             assert!(help.lines().count() <= 36 && help.lines().all(|line| line.chars().count() <= 80), "{help}");
             assert!(
-                help.contains("\n  why     Show why") && help.contains("\n  Data              volumes, backups\n"),
+                help.contains("\n  why     Show why")
+                    && help.contains("\n  Data              volumes, backups, rehearse, rehearsals\n"),
                 "{help}"
             );
         }

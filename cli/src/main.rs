@@ -126,6 +126,11 @@ enum Command {
     Schema,
     /// Apply the definitions in files, and wait until they are deployed
     Apply(definitions::apply::ApplyArgs),
+    /// Try files on a sealed copy of the running apps and their data
+    Rehearse(definitions::rehearse::RehearseArgs),
+    /// Rehearsals: their reports, and the copies that are kept
+    #[command(subcommand, visible_alias = "rehearsal")]
+    Rehearsals(workloads::rehearsals::RehearsalsCommand),
     /// Delete the apps and jobs that files define, and on request their data
     Delete(definitions::delete::DeleteArgs),
     /// Frameworks: programs that launch tasks themselves, with offered resources
@@ -294,6 +299,8 @@ async fn run_command(context: &CommandContext, cli: Cli, matches: &ArgMatches) -
         Some(Command::Convert(command)) => definitions::convert::run(context, &command),
         Some(Command::Schema) => definitions::schema::run(context),
         Some(Command::Apply(args)) => definitions::apply::run(context, args).await,
+        Some(Command::Rehearse(args)) => definitions::rehearse::run(context, args).await,
+        Some(Command::Rehearsals(command)) => workloads::rehearsals::run(context, command).await,
         Some(Command::Delete(args)) => definitions::delete::run(context, args).await,
         Some(Command::Frameworks(args)) => operate::frameworks::run(context, args).await,
         Some(Command::Roles(args)) => operate::roles::run(context, args).await,

@@ -10,6 +10,7 @@ use crate::client::{Client, own_code};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use drover_api::drover::{Framework, Frameworks, JobDetail, Node, Role, Roles, Run, Task, code};
+use drover_api::rehearsal_path::is_copy;
 use drover_api::routes;
 use drover_api::v2::envelope;
 use serde_json::Value;
@@ -58,7 +59,8 @@ fn choose<'a>(noun: &str, text: &str, names: &[&'a str]) -> Result<&'a str, Fail
     let select = |is_match: &dyn Fn(&str) -> bool| names.iter().copied().filter(|name| is_match(name)).collect::<Vec<_>>();
     let mut matching = select(&|name| name.starts_with(text));
     if matching.is_empty() {
-        matching = select(&|name| is_end_of_path(name, text));
+        // Otherwise each rehearsal would make the short names of production ambiguous.
+        matching = select(&|name| is_end_of_path(name, text) && !is_copy(name));
     }
     match matching.as_slice() {
         [one] => Ok(one),

@@ -173,7 +173,12 @@ impl Watch {
     }
 
     /// Waits until the change is deployed. Returns the apps that it has created or updated.
-    async fn wait_until_deployed(self, context: &CommandContext, change: &Change, timeout: Duration) -> Result<Apps, Failure> {
+    pub(crate) async fn wait_until_deployed(
+        self,
+        context: &CommandContext,
+        change: &Change,
+        timeout: Duration,
+    ) -> Result<Apps, Failure> {
         let mut state = WaitState::new(context, change, self.started);
         let mut end = self.started + timeout;
         // The state is read at least once, also if the request has taken all the time.

@@ -11,6 +11,7 @@ pub(crate) mod graph;
 pub(crate) mod groups;
 pub(crate) mod jobs;
 pub(crate) mod logs;
+pub(crate) mod rehearsals;
 pub(crate) mod resources;
 pub(crate) mod schedule;
 pub(crate) mod secrets;

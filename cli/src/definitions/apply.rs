@@ -9,6 +9,7 @@ use crate::definitions::documents::{Documents, FileChoices};
 use crate::definitions::pending_jobs;
 use crate::definitions::plan;
 use crate::definitions::record::Attempt;
+use crate::definitions::rehearse::{self, RehearsalOptions};
 use crate::definitions::sources::SourceArgs;
 use crate::definitions::{project_ports, project_volumes, urls};
 use crate::exit::{Exit, Failure};
@@ -17,12 +18,13 @@ use crate::setup::service;
 use crate::text;
 use crate::wait::{Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
-use drover_api::drover::{self, ApplyRequest, ChangeKind, Plan, code};
+use drover_api::drover::{self, ApplyRequest, ChangeKind, Plan, SubjectKind, code};
 use drover_api::files::NOT_COPIED;
 use drover_api::routes;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Instant;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -37,12 +39,15 @@ and, without -R, subdirectories are skipped and named; if one of them defines wh
 A Compose file that -f names is translated, with its overrides; its project is a group, and by default the owner.
 All definitions are checked before anything is changed. --dry-run prints the same as drover plan, but exits with 0 also if something
 would change.
+With --rehearse, a change of apps is first tried as drover rehearse does. The files are only applied if that passes, and if these apps have not
+changed meanwhile.
 
 Examples:
   drover apply -f shop/                      every .json, .toml, .yaml and .yml file there
   drover apply -f shop/ --dry-run            show what would change
   drover apply --owner shop -f shop/         and delete what was removed from the files
   drover apply -f shop.toml --var env=staging
+  drover apply -f shop.toml --rehearse --test 'shop smoke'
   drover apply -f compose.yaml -f compose.prod.yaml
   drover apply -f web.toml -f jobs.json --no-block
   drover apply --owner prod --push .#prod    the flake output packages.SYSTEM.prod, built by nix")]
@@ -58,6 +63,11 @@ pub(crate) struct ApplyArgs {
     /// Do not ask before data outside volumes is lost, or a job is taken from a group that has apps; without a terminal it never asks
     #[arg(short, long)]
     yes: bool,
+    /// First try the change on a sealed copy of the running apps and their data
+    #[arg(long, conflicts_with = "dry_run")]
+    rehearse: bool,
+    #[command(flatten)]
+    rehearsal: RehearsalOptions,
     #[command(flatten)]
     choices: FileChoices,
     #[command(flatten)]
@@ -77,6 +87,8 @@ pub(crate) struct Request {
     pub(crate) attempt: Option<Attempt>,
     /// Whether the user confirms what the plan asks to.
     pub(crate) asks: bool,
+    /// With `--rehearse`.
+    pub(crate) rehearsal: Option<RehearsalOptions>,
 }
 
 /// Options of `apply` and `apps deploy`.
@@ -92,6 +104,9 @@ pub(crate) struct ApplyOptions {
 
 /// `drover apply -f …`.
 pub(crate) async fn run(context: &CommandContext, args: ApplyArgs) -> Result<Exit, Failure> {
+    if !args.rehearse && args.rehearsal != RehearsalOptions::default() {
+        return Err(Failure::new(Exit::Usage, "--test, --keep and --allow are options of a rehearsal").remedy("add --rehearse"));
+    }
     context.name_cluster();
     let (mut documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
     documents.choices = args.choices;
@@ -101,7 +116,8 @@ pub(crate) async fn run(context: &CommandContext, args: ApplyArgs) -> Result<Exi
     let asks = context.screen.interactive
         && !args.yes
         && (!documents.jobs.is_empty() || documents.apps.values().any(has_image_and_volumes));
-    let mut request = Request { options: args.options, owner: args.owner.or_of(&documents), attempt: None, asks };
+    let rehearsal = args.rehearse.then_some(args.rehearsal);
+    let mut request = Request { options: args.options, owner: args.owner.or_of(&documents), attempt: None, asks, rehearsal };
     if let (Some(path), Some(owner), []) = (args.record, &request.owner.owner, errors.as_slice()) {
         // The attempts during the boot may have failed before this command ran: for lack of a token, or of a leader for a secret.
         let is_starting = service::is_starting().await || service::is_retry_of_apply().await;
@@ -191,6 +207,15 @@ pub(crate) async fn apply_documents(
     if asks {
         context.confirm(&plan.to_confirm.join(".\n"), false)?;
     }
+    let changes_app = |change: &drover::PlannedChange| change.kind == SubjectKind::App && change.change != ChangeKind::None;
+    if let Some(options) =
+        request.rehearsal.as_ref().filter(|_| plan.changes.iter().any(changes_app) || !plan.secrets.is_empty())
+    {
+        let began = Instant::now();
+        body.rehearsal = Some(rehearse::before_apply(context, documents, &body, options, wait.timeout).await?);
+        request.attempt.iter_mut().for_each(|attempt| attempt.extend(began.elapsed()));
+        has_waited = true;
+    }
     images::pull_before_change(context, &plan.pulls, wait.timeout).await?;
     project_volumes::fill(context, documents, &plan.new_volumes).await?;
     request.attempt.as_ref().map_or(Ok(()), Attempt::begin)?;
@@ -258,9 +283,13 @@ pub(crate) async fn apply_documents(
     Ok(exit)
 }
 
-/// Whether a plan must show that the apply changes nothing that is protected, or that belongs to another copy of its file.
+/// Whether a plan must show that the apply changes nothing that is protected, or that belongs to another copy of its file. A rehearsal
+/// needs the plan too.
 fn needs_guard(documents: &Documents, request: &Request) -> bool {
-    documents.project.is_some() || documents.varying.is_some() || !request.owner.protected(documents).is_empty()
+    request.rehearsal.is_some()
+        || documents.project.is_some()
+        || documents.varying.is_some()
+        || !request.owner.protected(documents).is_empty()
 }
 
 /// The one plan of an apply. It guards a Compose project, files with variables, and what skipped files may define. It also names what the

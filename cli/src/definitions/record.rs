@@ -220,6 +220,11 @@ impl Attempt {
         self.is_repeated.then(|| self.pending.since.elapsed_ms(self.clock_behind_ms))
     }
 
+    /// Leaves this time out of the timeout.
+    pub(crate) fn extend(&mut self, by: Duration) {
+        self.deadline += by;
+    }
+
     /// The rest of the timeout.
     pub(crate) fn time_left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())

@@ -135,6 +135,29 @@ pub(crate) async fn attach(client: &Client, task: &str, command: Vec<String>, te
     code.map(Exit::Process)
 }
 
+/// Runs a command without input in an instance of an app, and returns its exit code. `output` gets the last `bytes_max` bytes of both streams.
+pub(crate) async fn capture(
+    client: &Client,
+    app: &str,
+    command: Vec<String>,
+    output: &mut Vec<u8>,
+    bytes_max: usize,
+) -> Result<u8, Failure> {
+    let socket = session::connect(client, &session::running_task(client, app).await?).await?;
+    let (Session { input, control: _control, output: mut frames }, running) =
+        session::start(socket, Open::Command { command, terminal: None });
+    drop(input);
+    let collect = async {
+        while let Some(frame) = frames.recv().await {
+            if let Frame::Stdout(bytes) | Frame::Stderr(bytes) = frame {
+                output.extend_from_slice(&bytes);
+                output.drain(..output.len().saturating_sub(bytes_max));
+            }
+        }
+    };
+    tokio::join!(running, collect).0
+}
+
 fn send(control: &mpsc::UnboundedSender<Frame>, frame: Frame) {
     // An error means that the command has exited.
     control.send(frame).ok();
