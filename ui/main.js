@@ -22,6 +22,7 @@ const SCREENS = {
   network: () => import("./screens/network.js"),
   volumes: () => import("./screens/volumes.js"),
   backups: () => import("./screens/backups.js"),
+  rehearsals: () => import("./screens/rehearsals.js"),
   secrets: () => import("./screens/secrets.js"),
   notifiers: () => import("./screens/notifiers.js"),
   frameworks: () => import("./screens/frameworks.js"),

@@ -12,7 +12,7 @@ import { go, href, route } from "./lib/router.js";
 import { Find } from "./lib/find.js";
 
 /** The navigation: screen, text, and the kind of thing whose problems are counted next to it. @type {[string, string, string?][]} */
-const SCREENS = [["", "Overview"], ["apps", "Apps", "app"], ["jobs", "Jobs", "job"], ["tasks", "Tasks"], ["nodes", "Nodes", "node"], ["volumes", "Volumes"], ["backups", "Backups", "backup"], ["secrets", "Secrets"], ["notifiers", "Notifiers"], ["network", "Network"], ["frameworks", "Frameworks"], ["settings", "Settings"]];
+const SCREENS = [["", "Overview"], ["apps", "Apps", "app"], ["jobs", "Jobs", "job"], ["tasks", "Tasks"], ["nodes", "Nodes", "node"], ["volumes", "Volumes"], ["backups", "Backups", "backup"], ["rehearsals", "Rehearsals"], ["secrets", "Secrets"], ["notifiers", "Notifiers"], ["network", "Network"], ["frameworks", "Frameworks"], ["settings", "Settings"]];
 
 /** Screens without an entry of their own, and the entry to which they belong. @type {Record<string, string>} */
 const BELOW = { edit: "apps", new: "apps", graph: "jobs", "new-job": "jobs" };
@@ -34,12 +34,12 @@ function Navigation() {
   const name = route.value.path[0] ?? "";
   const screen = BELOW[name] ?? name;
   const frameworks = useLive("/drover/v1/frameworks", {}, { every: 600_000, concerns: ({ type }) => type.startsWith("framework-") });
-  // Most clusters have no frameworks, and notifiers and the network rarely need a look. The footer always links to their screens.
-  const shown = SCREENS.filter(([name]) => name === screen || (name === "frameworks" ? frameworks.data?.frameworks.length : !["notifiers", "network"].includes(name)));
+  // Most clusters have no frameworks, and rehearsals, notifiers and the network rarely need a look. The footer always links to their screens.
+  const shown = SCREENS.filter(([name]) => name === screen || (name === "frameworks" ? frameworks.data?.frameworks.length : !["rehearsals", "notifiers", "network"].includes(name)));
   // A narrow screen has no space for some of them. The name `drover` and the footer link to them, too.
   return html`<nav aria-label="Screens"><ul>${shown.map(([name, text, kind]) => {
     const found = trouble(kind);
-    return html`<li class=${["volumes", "secrets", "notifiers", "network", "settings"].includes(name) ? "w" : name && name !== "frameworks" ? undefined : "m"}><a href=${href(name)} aria-current=${screen === name ? "page" : undefined}>${text}${found && html` <span class=${`st ${found.mark}`}><${Icon} mark=${found.mark} />${number(found.n)}<span class="vh"> with problems</span></span>`}</a></li>`;
+    return html`<li class=${["volumes", "rehearsals", "secrets", "notifiers", "network", "settings"].includes(name) ? "w" : name && name !== "frameworks" ? undefined : "m"}><a href=${href(name)} aria-current=${screen === name ? "page" : undefined}>${text}${found && html` <span class=${`st ${found.mark}`}><${Icon} mark=${found.mark} />${number(found.n)}<span class="vh"> with problems</span></span>`}</a></li>`;
   })}</ul></nav>`;
 }
 
@@ -100,7 +100,7 @@ function Foot({ help }) {
   return html`<footer class="foot">
     <span><kbd>g</kbd> <kbd>a</kbd> apps</span> <span><kbd>g</kbd> <kbd>j</kbd> jobs</span> <span><kbd>/</kbd> find</span>
     <button type="button" class="btn quiet" onClick=${help}><kbd>?</kbd> all shortcuts</button>
-    <a href=${href("volumes")}>Volumes</a> <a href=${href("secrets")}>Secrets</a> <a href=${href("notifiers")}>Notifiers</a> <a href=${href("network")}>Network</a> <a href=${href("settings")}>Settings</a> <a href=${href("frameworks")}>Quotas and Mesos frameworks</a>
+    <a href=${href("volumes")}>Volumes</a> <a href=${href("rehearsals")}>Rehearsals</a> <a href=${href("secrets")}>Secrets</a> <a href=${href("notifiers")}>Notifiers</a> <a href=${href("network")}>Network</a> <a href=${href("settings")}>Settings</a> <a href=${href("frameworks")}>Quotas and Mesos frameworks</a>
     ${user && html`<span>${user.name}, ${user.role}${user.path ? ` of ${user.path}` : ""}</span>`}
     ${user && user.via === "token" && html`<button type="button" class="btn quiet" onClick=${signOut}>Sign out</button>`}
     <fieldset class="theme"><legend class="vh">Colours</legend>

@@ -40,6 +40,7 @@ const WORDS = {
   tasks: { shows: "all, or one", to: href("tasks"), of: "task" }, nodes: { shows: "all, or one", to: href("nodes"), of: "node" },
   volumes: { shows: "all, or one", to: href("volumes"), of: "volume" }, secrets: { shows: "their names and users", to: href("secrets") },
   backups: { shows: "their age, and restores", to: href("backups") }, notifiers: { shows: "what waits, and their last deliveries", to: href("notifiers") },
+  rehearsals: { shows: "their reports", to: href("rehearsals") },
   frameworks: { shows: "all, or one", to: href("frameworks"), of: "framework" }, offers: { shows: "what frameworks are offered", to: `${href("frameworks")}#offers` },
   roles: { shows: "weights, quotas and shares", to: `${href("frameworks")}#roles` }, quota: { shows: "the quotas of roles", to: `${href("frameworks")}#roles` },
   events: { shows: "what happened", to: href("events") }, masters: { shows: "the masters, and how many the cluster can lose", to: href("settings") },
