@@ -31,6 +31,8 @@ let
   declaresAny = cfg.apps != { } || cfg.jobs != { } || cfg.notifiers != { };
   awaitsNodes = cfg.apply.enable && declaresAny && cfg.apply.minNodes > 0;
 
+  rehearse = if cfg.apply.rehearse then " ${command ([ "--rehearse" ] ++ cfg.apply.rehearseFlags)}" else "";
+
   applyUnit = units.service "droverd-apply" {
     "/usr/bin/drover" = drover;
     # If the definitions differ between two generations, so does the unit: a switch or rollback restarts it, and fails if it fails.
@@ -38,7 +40,7 @@ let
     # Without a configured host name, systemd inserts the one at run time.
     "%H" = if cfg.apply.owner == null then "%H" else cfg.apply.owner;
     " --push" = if cfg.apply.push then " --push" else "";
-    " --record" = " --timeout ${cfg.apply.timeout} --record";
+    " --record" = "${rehearse} --timeout ${cfg.apply.timeout} --record";
   };
   nodesFile = "/var/lib/drover-apply/has-nodes";
 

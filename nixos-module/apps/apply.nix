@@ -46,6 +46,27 @@ in
       '';
     };
 
+    rehearse = lib.mkOption {
+      type = types.bool;
+      default = false;
+      description = ''
+        Whether to try each change of an app on a sealed copy of the running apps and their data first. If that fails, the switch fails,
+        and the apps, jobs and notifiers stay as they are. All apps in the group of a changed app must be on the cluster network.
+      '';
+    };
+
+    rehearseFlags = lib.mkOption {
+      type = types.listOf types.str;
+      default = [ ];
+      example = [
+        "--test"
+        "shop smoke"
+      ];
+      description = ''
+        Further arguments for a rehearsal: `--test`, `--test-in`, `--keep` and `--allow`, each with its value.
+      '';
+    };
+
     check = lib.mkOption {
       type = types.bool;
       default = pkgs.stdenv.buildPlatform.canExecute pkgs.stdenv.hostPlatform;

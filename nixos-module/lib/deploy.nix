@@ -5,6 +5,7 @@ let
   inherit (config.services.drover) apply package;
 
   failed = lib.filter (entry: !entry.assertion) config.assertions;
+  rehearse = lib.optionalString apply.rehearse " ${lib.escapeShellArgs ([ "--rehearse" ] ++ apply.rehearseFlags)}";
 in
 rec {
   appsFile =
@@ -15,6 +16,6 @@ rec {
 
   # It passes its arguments to `drover apply`.
   deploy = pkgs.writeShellScriptBin "deploy" ''
-    exec ${lib.getExe' package "drover"} apply${lib.optionalString apply.push " --push"} --owner ${apply.owner} -f ${appsFile} "$@"
+    exec ${lib.getExe' package "drover"} apply${lib.optionalString apply.push " --push"}${rehearse} --owner ${apply.owner} -f ${appsFile} "$@"
   '';
 }

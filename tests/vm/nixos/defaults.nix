@@ -47,6 +47,8 @@ in
     push = true;
     timeout = "5min";
     minNodes = 0;
+    rehearse = false;
+    rehearseFlags = [ ];
     address = null;
     tokenFile = null;
     caFile = null;
