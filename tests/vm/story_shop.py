@@ -48,16 +48,17 @@ def shop_commands(first):
 class Shop:
     """Starts such a cluster, and deploys examples/shop/shop.toml with the commands at its top. The header needs
     `masters=3 agents=1 images=true postgres=true restic=true alone=true`. The image has the tags 42 and 43. Backups go to a
-    shared directory, or with `has_bucket` to a `Bucket` on `outside`."""
+    shared directory, or with `has_bucket` to a `Bucket` on `outside`. The file only runs unchanged with `has_reflinks`, for which the
+    scenario must have given each master XFS for its volumes."""
 
-    def __init__(self, has_bucket=False):
+    def __init__(self, has_bucket=False, has_reflinks=False):
         self.outside = agents[0]
         self.internet = bring_up_company()
         self.internet.push_shop("42", "43")
         self.internet.point("shop.example.org", masters[0])
         self.bucket = Bucket(self.outside) if has_bucket else None
         for master in masters:
-            master.copy_from_host(str(REPO / "examples/shop"), "/root/shop")
+            tutorial.internet.copy_shop(master, has_reflinks)
             write_file(master, "/root/shop/s3.env", Bucket.ENV)
         self.run(shop_commands("backups init").replace(EXAMPLE_BUCKET, self.bucket.address if has_bucket else "/mnt/backups"))
         self.recovery_key = self.run("cat recovery.key")

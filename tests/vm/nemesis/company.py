@@ -9,9 +9,8 @@ from collections import Counter
 from typing import Any
 
 from cluster import Cluster
-from lab.host import REPO
 from registers import Client
-from tutorial.internet import ACME, REGISTRY, SHOP, Internet
+from tutorial.internet import ACME, REGISTRY, SHOP, Internet, copy_shop
 
 TAGS = ("42", "43")
 SYSTEM = "/office/db"
@@ -54,7 +53,7 @@ class Shop:
     def begin(self) -> None:
         words, master = self.cluster.words, self.cluster.masters[0]
         words["admit_edges"](self.cluster.agents)
-        master.copy_from_host(str(REPO / "examples/shop"), "/root/shop")
+        copy_shop(master)
         master.succeed("drover backups init /mnt/backups", "drover secrets generate /shop/db-password", "drover apply -f /root/shop/shop.toml")
         system = words["make_system"]("office", {"postgresql.service": words["POSTGRES"]})
         app = {"id": SYSTEM, "system": system, "cpus": 0.25, "mem": 256, "volumes": [{"name": "var", "path": "/var"}]}

@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from lab import host
 
-# Sections with commands for the source tree, not for a node.
-NOT_FOR_NODES = {"Try and test"}
+# Sections with commands for the source tree, and for examples/shop, which has its own scenarios.
+NOT_FOR_NODES = {"Try and test", "Try it on production's data first"}
 
 everywhere = machines
 machine_by_name = {machine.name: machine for machine in everywhere}

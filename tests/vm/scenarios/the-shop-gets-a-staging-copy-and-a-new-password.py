@@ -37,7 +37,9 @@ def production_is_untouched():
 
 
 with subtest("production runs"):
-    shop = Shop()
+    for node in masters:
+        node.give_disk(VOLUMES, 1024, is_xfs=True)
+    shop = Shop(has_reflinks=True)
     shop.start_visitors()
     backed_up = shop.check()
     backups("create /shop/db")

@@ -1,5 +1,5 @@
 # nodes: masters=3 agents=1 vm=false images=true postgres=true restic=true alone=true long=true timeout=1200
-"""examples/shop/shop.toml runs unchanged under pgbench. The upload of its backup to S3 is so slow that checkpoints pass meanwhile, which
+"""The shop runs under pgbench, and is saved with pg_basebackup. The upload of its backup to S3 is so slow that checkpoints pass meanwhile, which
 is no problem. After the loss of the database's node, another one has all transactions up to the backup, and the balances agree."""
 
 from concurrent.futures import ThreadPoolExecutor

@@ -4,8 +4,7 @@ machines with other names, and one more, bring back the orders over HTTPS, with 
 
 import re
 
-from lab import host
-from tutorial.internet import ACME, SHOP, Internet
+from tutorial.internet import ACME, SHOP, Internet, copy_shop
 
 former, new, outside = masters[:3], masters[3:], agents[0]
 outside.give_disk("/mnt/backups", 256)
@@ -20,7 +19,7 @@ internet.push_shop("42")
 internet.point(SHOP, n1)
 for node in masters:
     node.succeed("cd; apt install --yes ./drover_*.deb crun curl haproxy", "systemctl disable --now haproxy")
-n1.copy_from_host(str(host.REPO / "examples/shop"), "/root/shop")
+copy_shop(n1)
 RESTORE = "drover cluster init --restore /mnt/backups --key-file recovery.key --replaces"
 
 

@@ -143,6 +143,12 @@ with section("A shell"):
     assert n1.succeed("echo 'echo $DATABASE' | drover exec /shop/web") == "postgres://shop@db:5432/shop\n"
     assert not lost_visits(internet.visits()), lost_visits(internet.visits())[:5]
 
+with section("A rehearsal"):
+    unchanged(is_open(FOUR_MIGRATIONS, "welcome"), second)
+    assert not lost_visits(internet.visits()), lost_visits(internet.visits())[:5]
+    eventually("the copies are removed", lambda: all(one["state"] == "ended" for one in ask("GET", "/drover/v1/rehearsals")["rehearsals"]))
+    assert not [text for text in internet.messages() if "rehearsal" in text], internet.messages()
+
 database = machine_of(wait_running("/shop/db", 1)[0])
 reader.call("database", database)
 

@@ -138,5 +138,22 @@ class Internet:
         return [json.loads(line) for line in self._machine.succeed(f"cat /root/{name}").splitlines() if line.endswith("}")]
 
 
+def copy_shop(machine: Machine, has_reflinks: bool = False) -> None:
+    """Copies examples/shop to /root/shop. For nodes without reflinks, its database has no standby, is not copied before a migration, and
+    writes its backups itself, as that of the tutorial does."""
+    machine.copy_from_host(str(REPO / "examples/shop"), "/root/shop")
+    if has_reflinks:
+        return
+    text = (REPO / "examples/shop/shop.toml").read_text()
+    for old, new in [
+        ('standby = { every = "1min", failover = "2min" }', 'args = ["postgres", "-c", "wal_keep_size=1GB"]'),
+        ('schedule = "@hourly"', 'schedule = "@hourly", cmd = "pg_basebackup -U shop -Ft -X fetch -c fast -D -"'),
+        (', keepData = "3d"', ""),
+    ]:
+        assert text.count(old) == 1, old
+        text = text.replace(old, new)
+    machine.succeed(f"printf %s {shlex.quote(text)} > /root/shop/shop.toml")
+
+
 def append(machine: Machine, path: str, text: str) -> None:
     machine.succeed(f"printf %s {shlex.quote(text)} >> {path}")
