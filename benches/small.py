@@ -17,6 +17,7 @@ SIZES: dict[str, dict[str, Any]] = {
     "volumes": {"MOVE_ROUNDS": 1, "START_ROUNDS": 1, "SIZE": {"megabytes": 16}},
     "backups": {"ROUNDS": 1, "LATER_ROUNDS": 1, "SIZE": {"megabytes": 20}},
     "standby": {"ROUNDS": 1, "SIZE": {"megabytes": 16}, "EVERY_SECONDS": 8, "SCALE": 1},
+    "rehearse": {"ROUNDS": 1, "SIZE": {"megabytes": 30}},
     "network": {"TUNNEL_ROUNDS": 1, "START_ROUNDS": 1},
     "exec": {"FIRST_BYTE_ROUNDS": 2, "THROUGHPUT_ROUNDS": 1, "SIZE": {"megabytes": 4}},
     "jobs": {"AGENTS": 5, "QUERIES": 5, "SIZE": {"slots": 10, "seconds": 3, "runs": 3000}},
