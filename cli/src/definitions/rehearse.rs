@@ -156,9 +156,12 @@ async fn perform(
     let run = Run { context, started: &started, options, timeout, began };
     let apps = started.originals.iter().map(|id| RehearsedApp { id: id.clone(), ..RehearsedApp::default() });
     let mut report = RehearsalReport { apps: apps.collect(), ..RehearsalReport::default() };
+    // One listener for both waits: after a ^C that is lost, `apply` would change production.
+    let mut interrupt = std::pin::pin!(tokio::signal::ctrl_c());
+    let interrupted = || Failure::new(Exit::Detached, "interrupted; production was not changed");
     let result = tokio::select! {
         biased;
-        _ = tokio::signal::ctrl_c() => Err(Failure::new(Exit::Detached, "interrupted")),
+        _ = &mut interrupt => Err(interrupted()),
         result = run.steps(change, &mut report) => result,
         () = run.renew() => Ok(()),
     };
@@ -167,7 +170,11 @@ async fn perform(
         _ = context.client.send(routes::ChangeRehearsal::at(&started.id), &step(RehearsalAction::End)).await;
         return result.map(|()| (started.clone(), Ok(())));
     }
-    run.conclude(report, result).await
+    tokio::select! {
+        biased;
+        _ = &mut interrupt => Err(interrupted()),
+        concluded = run.conclude(report, result) => concluded,
+    }
 }
 
 impl Run<'_> {
