@@ -14,7 +14,8 @@
 //! A deployer writes the secrets at or below its path. A task can print its secrets, so whoever decides what it runs must be allowed to
 //! write all of them. Scaling, restarting and starting what exists decide nothing of that.
 //!
-//! A rehearsal takes the rights to write all apps that it copies, their volumes and their secrets. A copy counts as its original.
+//! A rehearsal takes the rights to write all apps that it copies, their volumes and their secrets. A copy counts as its original, and
+//! reaches all other copies of its rehearsal. So to write anything there takes the rights to all originals.
 //!
 //! A deployer adds a route below the host name of another group only with its consent: see `host_consent`.
 //!
@@ -30,7 +31,7 @@
 
 use crate::model::apps::deployment::Deployment;
 use crate::model::apps::rehearsal::RehearsalChange;
-use crate::model::apps::rehearsal_path::original_of;
+use crate::model::apps::rehearsal_path::{original_of, rehearsal_of};
 use crate::model::cluster::notifier::Notify;
 use crate::model::cluster::permissions::is_within;
 use crate::model::cluster::principal::Grant;
@@ -221,7 +222,13 @@ pub fn check_all<'a>(
         return Ok(());
     }
     let commands = commands.into_iter().collect_vec();
-    let written: BTreeSet<Object<'a>> = commands.iter().flat_map(|command| written_objects(command, state)).collect();
+    let mut written: BTreeSet<Object<'a>> = commands.iter().flat_map(|command| written_objects(command, state)).collect();
+    let rehearsals = written.iter().filter_map(|object| match object {
+        Object::App(app) => state.rehearsals.get(rehearsal_of(app.as_str())?),
+        _ => None,
+    });
+    let originals = rehearsals.flat_map(|rehearsal| rehearsal.originals.keys().map(Object::App)).collect_vec();
+    written.extend(originals);
     let forbidden = written.into_iter().filter_map(|object| Some((object, check(grant, Verb::Write, object).err()?)));
     let forbidden: Vec<(Object<'_>, RequiredGrant)> = forbidden.collect_vec();
     match forbidden.first() {

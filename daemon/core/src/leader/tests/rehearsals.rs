@@ -281,3 +281,14 @@ fn a_rehearsal_copies_the_groups_that_change_and_their_dependencies() {
         assert_eq!(rehearsal_steps::outdated(&shop.sim.state, shop.rehearsal(), &[]).iter().join(" "), changed);
     }
 }
+
+#[test]
+fn a_token_for_other_apps_puts_nothing_beside_the_copies() {
+    let shop = Shop::rehearsing();
+    for (path, app) in [("/blog", "/blog/web"), ("/shop/web", "/shop/web")] {
+        let edit = |app: &mut App| (app.program, app.instances) = (Program::Shell("v2".into()), 1);
+        let command = edit_app(&shop.sim.state, &format!("{GROUP}{app}"), edit, true, 0, shop.sim.now);
+        let allows = |path: &str| access::check_all(&deployer(path), [&command], &shop.sim.state).is_ok();
+        assert_eq!(["/", path].map(allows), [true, false], "{path}");
+    }
+}
