@@ -54,7 +54,7 @@ fn run(program: &str) -> Program {
 }
 
 /// Gives the secret of an app a new value.
-fn set_secret(sim: &mut Sim, app: &str) -> SecretRef {
+pub(super) fn set_secret(sim: &mut Sim, app: &str) -> SecretRef {
     sim.pass(1000);
     let name = SecretName::resolve(&format!("{app}-key"), &GroupId::root()).unwrap();
     let value = SealedValue { key: SecretKeyId::new("k"), sealed: "c2VhbGVk".into(), is_binary: false };

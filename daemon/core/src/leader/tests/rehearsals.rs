@@ -292,3 +292,27 @@ fn a_token_for_other_apps_puts_nothing_beside_the_copies() {
         assert_eq!(["/", path].map(allows), [true, false], "{path}");
     }
 }
+
+#[test]
+fn a_change_of_a_secret_ends_the_rehearsal_and_does_not_wait_for_it() {
+    for is_deleted in [false, true] {
+        let mut shop = Shop::new();
+        let secret = holds::set_secret(&mut shop.sim, "/shop/web");
+        shop.put("/shop/web", |app| app.options.pull_secret = Some(secret.clone()));
+        shop.begin();
+        shop.deploy(rehearsal_steps::copies(&shop.sim.state, shop.rehearsal()));
+        holds::set_secret(&mut shop.sim, "/other");
+        assert!(shop.rehearsal().is_active());
+        if is_deleted {
+            shop.put("/shop/web", |app| app.options.pull_secret = None);
+            shop.sim.apply(Command::RemoveSecret { name: secret.name, at: shop.sim.now }).result.unwrap();
+        } else {
+            holds::set_secret(&mut shop.sim, "/shop/web");
+        }
+        let is_locked = |app: &AppId| app.as_str().starts_with(GROUP);
+        assert!(!shop.sim.state.deployments.values().any(|deployment| deployment.apps().into_iter().any(is_locked)));
+        shop.pass(2);
+        let rehearsal = shop.rehearsal();
+        assert_eq!((rehearsal.stage, rehearsal.why.as_str()), (RehearsalStage::Ended, "the secret /shop/web-key has changed"));
+    }
+}

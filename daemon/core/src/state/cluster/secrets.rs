@@ -3,8 +3,11 @@
 //! Every current definition names the current version of its secrets: a new value is applied in one list with the apps and jobs that name
 //! it ([`crate::requests::secret_change`]). The value before the current one stays, because it may be the only way into a database. Earlier ones stay
 //! for as long as a task was launched with them.
+//!
+//! The copies in a rehearsal are the exception. Production must not wait for them, so a change of their secret ends the rehearsal.
 
 use crate::model::apps::app::App;
+use crate::model::apps::rehearsal_path::is_copy;
 use crate::model::cluster::secret::{SealedValue, SecretError, SecretRecord, SecretRef};
 use crate::model::event::EventKind;
 use crate::model::ids::{SecretName, TaskId};
@@ -29,14 +32,15 @@ impl ClusterState {
         self.secrets.get(name).map(|record| record.version).max(in_tasks).unwrap_or(0).saturating_add(1)
     }
 
-    /// The apps and the jobs whose current definition names a secret, or one that they may still get. Looks at all definitions.
+    /// The apps and the jobs whose current definition names a secret, or one that they may still get, without the copies in rehearsals.
+    /// Looks at all definitions.
     pub fn users_of_secret(&self, name: &SecretName) -> (Vec<&App>, Vec<&Job>) {
         let names_it = |options: &TaskOptions| options.secrets().any(|secret| secret.name == *name);
         // A rollout may launch or restore the version before.
         let may_use = |record: &&AppRecord| {
             record.pinned_version().or(record.fallback()).into_iter().chain([&record.app]).any(|app| names_it(&app.options))
         };
-        let apps = self.apps.values().filter(may_use).map(|record| &record.app);
+        let apps = self.apps.values().filter(may_use).map(|record| &record.app).filter(|app| !is_copy(app.id.as_str()));
         let will_use = |entry: &JobEntry| entry.record.pending.as_ref().is_some_and(|pending| names_it(&pending.job.options));
         let jobs = self.jobs.values().filter(|entry| names_it(&entry.job.options) || will_use(entry)).map(|entry| &entry.job);
         (apps.collect_vec(), jobs.collect_vec())
@@ -113,6 +117,7 @@ impl ClusterState {
         self.index.byte_counts.change_secrets(0, bytes_of_secret(value));
         self.secret_key = Some(value.key.clone());
         self.drop_value_if_unused(&earlier);
+        self.end_rehearsals_with_secret(name);
         events.push(EventKind::SecretChanged { name: name.clone(), version: Some(*version) });
         Ok(())
     }
@@ -135,6 +140,7 @@ impl ClusterState {
         if let Some(exposure) = &mut self.rotation.exposure {
             std::sync::Arc::make_mut(exposure).secrets.remove(name);
         }
+        self.end_rehearsals_with_secret(name);
         events.push(EventKind::SecretChanged { name: name.clone(), version: None });
         Ok(())
     }

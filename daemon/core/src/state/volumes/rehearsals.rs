@@ -5,7 +5,7 @@ use crate::model::apps::app::App;
 use crate::model::apps::rehearsal::{REHEARSALS_MAX, Rehearsal, RehearsalChange, RehearsalStage};
 use crate::model::apps::rehearsal_path::{id_of, is_copy, rehearsal_of};
 use crate::model::cluster::feature::Feature;
-use crate::model::ids::{AppId, GroupId, TaskId, VolumeId};
+use crate::model::ids::{AppId, GroupId, SecretName, TaskId, VolumeId};
 use crate::model::tasks::task::Task;
 use crate::model::time::Timestamp;
 use crate::model::volumes::kept_data::Keeping;
@@ -112,6 +112,19 @@ impl ClusterState {
     /// The group of the rehearsal for which a transfer copies.
     pub(super) fn rehearsal_of_transfer(&self, id: &str) -> Option<GroupId> {
         self.volumes_in_transfer(id).next()?.phase.rehearsal().cloned()
+    }
+
+    /// Ends those whose copies name a secret that has got a new value, or was deleted.
+    pub(in crate::state) fn end_rehearsals_with_secret(&mut self, name: &SecretName) {
+        for group in self.rehearsals.keys().cloned().collect_vec() {
+            let is_named = self
+                .apps_below(group.as_str())
+                .flat_map(|record| record.versions.values())
+                .any(|version| version.options.secrets().any(|secret| secret.name == *name));
+            if is_named {
+                self.end_rehearsal(&group, &format!("the secret {name} has changed"));
+            }
+        }
     }
 
     /// Only the first reason counts.
