@@ -316,3 +316,17 @@ fn a_change_of_a_secret_ends_the_rehearsal_and_does_not_wait_for_it() {
         assert_eq!((rehearsal.stage, rehearsal.why.as_str()), (RehearsalStage::Ended, "the secret /shop/web-key has changed"));
     }
 }
+
+#[test]
+fn masters_that_do_not_know_a_rehearsal_delete_its_directories_and_no_others() {
+    let (later, mut shop) = (Shop::rehearsing(), Shop::new());
+    let before = shop.production();
+    let left = later.sim.state.volumes_of_rehearsal(&later.rehearsal().group).next().unwrap().clone();
+    let other = Volume { id: crate::model::ids::VolumeId::new("other"), ..before.1[0].clone() };
+    let copies = vec![left.clone(), other.clone()];
+    shop.change_volumes(VolumeChange::RecordListing { agent: left.agent.clone(), copies, missing: Vec::new() });
+    let state = &shop.sim.state;
+    assert_eq!(state.discarded.keys().collect_vec(), [&left.id]);
+    assert_eq!(state.copies.all().map(|copy| &copy.id).collect_vec(), [&other.id]);
+    assert_eq!(shop.production(), before);
+}

@@ -109,6 +109,13 @@ impl ClusterState {
         Ok(())
     }
 
+    /// Whether a directory belongs to a rehearsal that is over, or that recovered masters do not know.
+    pub(super) fn is_left_by_rehearsal(&self, directory: &Volume) -> bool {
+        let group = directory.owner.group();
+        let is_over = |group: &str| !self.rehearsals.get(group).is_some_and(Rehearsal::is_active);
+        self.has(Feature::Rehearsals) && rehearsal_of(group.as_str()).is_some_and(is_over)
+    }
+
     /// The group of the rehearsal for which a transfer copies.
     pub(super) fn rehearsal_of_transfer(&self, id: &str) -> Option<GroupId> {
         self.volumes_in_transfer(id).next()?.phase.rehearsal().cloned()

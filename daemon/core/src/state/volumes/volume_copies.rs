@@ -105,6 +105,11 @@ impl ClusterState {
             if self.is_directory_used(&copy.id) {
                 continue;
             }
+            if self.is_left_by_rehearsal(copy) {
+                self.copies.take(&copy.id);
+                self.discard(copy.clone());
+                continue;
+            }
             let is_awaited = self.copies.unlisted.contains_key(agent);
             // Unless the masters were ever recovered, the volume that they know is the newer one. A disk can be mounted after its listing.
             let is_replaced = self.first_generation == 0 && self.volume_of(&copy.owner, copy.instance, &copy.name).is_some();
