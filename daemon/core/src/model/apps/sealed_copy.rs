@@ -8,6 +8,7 @@ use crate::model::cluster::network::Egress;
 use crate::model::cluster::notifier::Notify;
 use crate::model::cluster::permissions::{Privilege, is_within, overlaps};
 use crate::model::ids::{AppId, GroupId};
+use crate::model::tasks::sandbox::OF_SERVERS;
 use crate::model::tasks::way_out::WayOut;
 use crate::model::tasks::written_paths::WrittenPaths;
 use crate::model::time::Timestamp;
@@ -31,7 +32,8 @@ impl App {
         let privileges = template.privileges();
         let writes = |path: &str| format!("a copy would write the node's {path}; keep that data in a volume");
         let has_sockets = |path: &str| {
-            WITH_SOCKETS.iter().any(|other| overlaps(path, other)) && !OF_SECRETS.iter().any(|other| is_within(path, other))
+            WITH_SOCKETS.iter().chain(OF_SERVERS).any(|other| overlaps(path, other))
+                && !OF_SECRETS.iter().any(|other| is_within(path, other))
         };
         let of_privilege = |privilege: &Privilege| match privilege {
             Privilege::Writable(path) | Privilege::Volume { path, is_writable: true, .. } => Some(writes(path)),
@@ -129,6 +131,7 @@ mod tests {
             (web(|app| app.options.network = None), Some("the network of its node")),
             (web(|app| mount(app, "/srv/shop", true)), Some("write the node's /srv/shop")),
             (web(|app| mount(app, "/run/postgresql", false)), Some("the node's /run/postgresql")),
+            (web(|app| mount(app, "/var/spool/postfix", false)), Some("the node's /var/spool/postfix")),
             (web(|app| app.properties = [("ReadWritePaths".into(), "/srv".into())].into()), Some("write the node's /srv")),
             (web(|app| app.options.devices = [("fuse".into(), 1)].into()), Some("the device fuse")),
         ] {
