@@ -299,12 +299,15 @@ fn a_change_of_a_secret_ends_the_rehearsal_and_does_not_wait_for_it() {
         let mut shop = Shop::new();
         let secret = holds::set_secret(&mut shop.sim, "/shop/web");
         shop.put("/shop/web", |app| app.options.pull_secret = Some(secret.clone()));
+        shop.pass(30);
         shop.begin();
         shop.deploy(rehearsal_steps::copies(&shop.sim.state, shop.rehearsal()));
+        shop.pass(30);
         holds::set_secret(&mut shop.sim, "/other");
         assert!(shop.rehearsal().is_active());
         if is_deleted {
             shop.put("/shop/web", |app| app.options.pull_secret = None);
+            shop.pass(30);
             shop.sim.apply(Command::RemoveSecret { name: secret.name, at: shop.sim.now }).result.unwrap();
         } else {
             holds::set_secret(&mut shop.sim, "/shop/web");
