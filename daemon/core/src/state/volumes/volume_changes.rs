@@ -199,6 +199,8 @@ impl ClusterState {
             let phase = Phase::Aborted(format!(
                 "the cluster was recovered from a state with a transfer in progress; the directory {copy} on {host} may have newer data"
             ));
+            // The copy for a rehearsal never replaces its original.
+            let phase = if volume.phase.rehearsal().is_some() { Phase::Ready } else { phase };
             self.insert_volume(Volume { phase, ..volume });
         }
     }
