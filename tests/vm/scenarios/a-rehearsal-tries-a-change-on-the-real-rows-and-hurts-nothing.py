@@ -220,11 +220,12 @@ with subtest("the migration that has passed is deployed"):
 
 with subtest("production that changes during the rehearsal gets nothing of it"):
     migrate_with("ALTER TABLE orders ADD COLUMN IF NOT EXISTS note text")
-    wait = "until test -e /tmp/go; do python3 -c pass; done"
+    # The image has no /tmp.
+    wait = "until test -e /go; do python3 -c pass; done"
     n1.succeed(f"systemd-run --unit=slow --remain-after-exit --working-directory=/root/shop drover apply -f own.toml --rehearse --test '{wait}'")
     n1.wait_until_succeeds("journalctl --unit=slow | grep -q 'testing in'", timeout=180)
     client("apps scale /shop/web=2")
-    shop.run(f"drover exec {rehearsals()[0]['group']}/shop/web -- sh -c ': > /tmp/go'")
+    shop.run(f"drover exec {rehearsals()[0]['group']}/shop/web -- sh -c ': > /go'")
     n1.wait_until_succeeds("journalctl --unit=slow | grep -q 'production has changed since the rehearsal began'", timeout=SOON)
     assert "note" not in shop.sql("SELECT column_name FROM information_schema.columns WHERE table_name = 'orders'")
     wait_until_removed()
