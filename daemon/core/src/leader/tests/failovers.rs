@@ -16,6 +16,7 @@ const FAILOVER: Millis = Millis::from_secs(60);
 const WAIT: u64 = 60 + 10 + 7 + 5;
 
 type Operation = fn(&mut Sim);
+type IsExpected = fn(&Obstacle) -> bool;
 
 fn instance() -> StandbyId {
     StandbyId { app: AppId::parse("/web").unwrap(), instance: 0 }
@@ -153,7 +154,7 @@ fn an_unreachable_instance_loses_its_clients_if_it_has_a_lease_even_while_it_can
 #[test]
 fn only_an_operator_promotes_what_is_unsafe_too_old_or_useless() {
     let is_unleased = |obstacle: &Obstacle| matches!(obstacle, Obstacle::NoLease(_));
-    let cases: [(Operation, Operation, fn(&Obstacle) -> bool); 5] = [
+    let cases: [(Operation, Operation, IsExpected); 5] = [
         (Sim::remove_leases_from_agent, |sim| sim.connect("b1"), is_unleased),
         (|_| {}, Sim::remove_leases_from_agent, |obstacle| *obstacle == Obstacle::OldAgent),
         (|_| {}, |sim| sim.pass(90_001), |it| *it == Obstacle::TooOld { age: Millis(90_001), max: Millis(90_000) }),
