@@ -6,6 +6,7 @@
 use super::task_index::TaskIndex;
 use crate::agents::UsageOfNodes;
 use crate::metrics;
+use drover_core::model::apps::rehearsal_path::is_copy;
 use drover_core::model::jobs::job::{Run, RunState};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::model::volumes::backup::BackupSubject;
@@ -42,7 +43,8 @@ pub(super) fn observe(
         observe_job(samples, entry);
     }
     let index = index.update(state, now);
-    let apps = state.apps.iter().map(|(id, record)| {
+    // No alert may fire for what fails in a rehearsal.
+    let apps = state.apps.iter().filter(|(id, _)| !is_copy(id.as_str())).map(|(id, record)| {
         let healthy = index.tally(id).up();
         (rank_of_app(record, healthy, now), (record, healthy))
     });
@@ -59,8 +61,8 @@ pub(super) fn observe(
             samples.put(&metrics::APP_MEMORY, name, bytes as f64);
         }
     }
-    let volumes =
-        state.volumes.values().map(|volume| (if state.is_volume_named(volume) { Rank::Working } else { Rank::Off }, volume));
+    let volumes = state.volumes.values().filter(|volume| !is_copy(volume.owner.as_str()));
+    let volumes = volumes.map(|volume| (if state.is_volume_named(volume) { Rank::Working } else { Rank::Off }, volume));
     // A job that has changed its group has left a volume with the same name behind.
     for volume in choose(samples, "volume", volumes, max).into_iter().unique_by(ToString::to_string) {
         let name = volume.to_string();

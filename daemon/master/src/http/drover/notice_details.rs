@@ -4,6 +4,7 @@ use super::{logs, why};
 use crate::http::api::Api;
 use crate::work::delivery::{Details, LOG_LINES};
 use drover_core::decide::alarms;
+use drover_core::model::apps::rehearsal_path::is_copy;
 use drover_core::model::cluster::notice::{Cause, Notice, Subject};
 use drover_core::model::ids::AgentId;
 use drover_core::state::ClusterState;
@@ -41,6 +42,7 @@ pub(crate) async fn notice_details(api: &Api, notice: &Notice) -> Details {
 /// The apps that are down and have a volume on a node. Their own notices only follow after `notifyAfter`.
 fn down_with(state: &ClusterState, agent: &AgentId) -> Option<String> {
     let owners = state.volumes.values().filter(|volume| volume.agent == *agent).map(|volume| volume.owner.as_str());
+    let owners = owners.filter(|id| !is_copy(id));
     let down =
         owners.sorted().dedup().filter(|id| state.apps.get(*id).is_some_and(|record| alarms::is_down(state, &record.app)));
     Some(down.map(|id| format!("{id} is down")).join(", ")).filter(|text| !text.is_empty())
