@@ -97,8 +97,9 @@ with subtest("so is a copy of the cluster that is no rehearsal, and its backups 
     assert "another copy" in backup_set("/db")["warning"] and problems("backup_disturbed")
 
 with subtest("a former recovery key does not pass for the newest"):
-    new_key = n1.succeed("drover cluster rotate --recovery-key --yes | grep -o 'drover-recovery-key-[^ ]*'")
+    # Otherwise the copy could make the newest backup, with the former key.
     n2.succeed("systemctl stop droverd-master", "rm -r /var/lib/droverd/master")
+    new_key = n1.succeed("drover cluster rotate --recovery-key --yes | grep -o 'drover-recovery-key-[^ ]*'")
     assert "there are newer backups" in n2.fail(f"{RESTORE} --rehearsal 2>&1")
 
 with subtest("a restore with the newest key shows that it was saved"):
