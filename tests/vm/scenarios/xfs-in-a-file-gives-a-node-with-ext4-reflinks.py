@@ -61,7 +61,7 @@ n1.succeed(f"python3 -c \"import os; os.setxattr('{directory}/big', 'user.kept',
 
 with subtest("the doctor misses reflinks only when an app needs them"):
     assert not node().get("hasReflinks") and "/counter" not in n1.execute("drover doctor")[1]
-    change("/counter", {"rollout": {"keepData": "1h"}})
+    change("/counter", {"rollout": {"keepData": "PT1H"}})
     counter.wait_writing()
     assert re.search(r"reflinks .*/counter.*\n.*drover node volume-file SIZE", n1.execute("drover doctor")[1])
 

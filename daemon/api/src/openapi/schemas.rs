@@ -7,6 +7,9 @@ use schemars::transform::{RecursiveTransform, Transform};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
+/// The parts of a rehearsal's report. A client sends it in the form in which it is returned, so the schema of the response describes both.
+const SENT_AS_RETURNED: [&str; 4] = ["RefusedTarget", "RehearsalReport", "RehearsalTest", "RehearsedApp"];
+
 /// Collects the named schemas. A member that a response leaves out may be `null` in a request, so each direction has its generator.
 pub(super) struct Schemas {
     requests: SchemaGenerator,
@@ -38,7 +41,8 @@ impl Schemas {
                 RecursiveTransform(|schema: &mut Schema| simplify(schema, is_response)).transform(&mut schema);
                 let schema = schema.to_value();
                 let other = named.insert(name.clone(), schema.clone());
-                assert!(other.is_none_or(|other| other == schema), "{name} has different schemas in requests and responses");
+                let is_one = SENT_AS_RETURNED.contains(&name.as_str()) || other.is_none_or(|other| other == schema);
+                assert!(is_one, "{name} has different schemas in requests and responses");
             }
         }
         let of_server = ["deployments", "lastTaskFailure", "readinessCheckResults", "taskStats", "tasks", "versionInfo"];

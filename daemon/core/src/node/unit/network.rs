@@ -154,8 +154,8 @@ mod tests {
             let mut spec = on_network();
             let Workload::App { app, .. } = &mut spec.workload else { panic!("{spec:?}") };
             *app = AppId::parse(id).unwrap();
-            let plan = planned(&spec).unwrap();
-            let PropertyValue::Texts(hidden) = &plan.properties["InaccessiblePaths"] else { panic!("{plan:?}") };
+            let properties: BTreeMap<_, _> = planned(&spec).unwrap().properties.into_iter().collect();
+            let PropertyValue::Texts(hidden) = &properties["InaccessiblePaths"] else { panic!("{properties:?}") };
             assert_eq!(hidden.iter().any(|path| path == "-/run/postgresql"), is_hidden, "{id}");
         }
     }
