@@ -883,7 +883,7 @@ def free_disk(machine):
 # It makes files of several kinds once, then appends numbers and reports each that is on the disk. It stops when /etc/linger is gone.
 # systemd sends SIGTERM to the shell first and then to all other processes, so it can kill a `sleep` that the trap has started.
 COUNTER = """set -e; cd data
-trap 'set +e; while test -e /etc/linger; do echo lingers; sleep 0.1; done; exit' TERM
+trap 'set +e; sync log; while test -e /etc/linger; do echo lingers; sleep 0.1; done; exit' TERM
 if ! test -e log; then
   head -c ${MEGABYTES}M /dev/urandom > big; chmod 640 big; ln big hard; ln -s big soft; truncate -s 64M hole; mkdir empty; : > log
 fi
