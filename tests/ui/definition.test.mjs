@@ -56,7 +56,7 @@ test("a field can parse its own text and keeps everything else", () => {
     resourceLimits: { cpus: "unlimited", mem: 1024 }, notify: ["ops", "mail"], fetch: [{ uri: "https://a.example/x?a=b", extract: false, executable: true, cache: true, destPath: "bin/x=1", sha256: "ab" }],
     networks: [{ mode: "container", name: "cluster" }], reachableFrom: ["/reports", "role:ml"], egress: [],
     routes: [{ host: "a.example", path: "/", port: 8000, https: true, redirect: true }, { host: "b.example", path: "/x", portIndex: 0, https: false, redirect: false, shared: true }],
-    rollout: { deadline: "5min", canary: 1, promote: "2min", maxErrors: "5%", rollback: true }, beforeDeploy: { cmd: "shop migrate", timeout: "10min" },
+    rollout: { deadline: "5min", canary: 1, promote: "2min", maxErrors: "5%", rollback: true, keepData: "3d" }, beforeDeploy: { cmd: "shop migrate", timeout: "10min" },
     user: "shop", container: { docker: { image: "shop:1", forcePullImage: true }, volumes: [{ containerPath: "/data", hostPath: "/srv/a", mode: "RO" }] },
   };
   const other = {

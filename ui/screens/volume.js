@@ -64,7 +64,7 @@ function View({ volume, reload }) {
       crumbs=${[["Volumes", href("volumes")], [reference, href("volume", id)]]} command=${`drover volumes show ${shell(reference)}`} end=${buttons}>
       ${isOrphaned && "No definition needs it at the moment. "}Its data stays until you delete the volume.<//>
     <${Reasons} warnings=${reasons} />
-    ${transfer && html`<${Section} title=${{ restore: "Restore", import: "Import", move: "Move" }[kindOf(transfer)]} note=${html`for <${Ago} at=${transfer.since} plain />`}>
+    ${transfer && html`<${Section} title=${{ restore: "Restore", copy: "Copy", import: "Import", move: "Move" }[kindOf(transfer)]} note=${html`for <${Ago} at=${transfer.since} plain />`}>
       <${Progress} transfer=${transfer} /><p class="more">From ${node} ${progressOf(transfer)}.</p><//>`}
     <${Section} title="Properties"><dl class="facts">
       <dt>${app ? "App" : "Job"}</dt><dd><a href=${ownerLink(volume)}>${app ?? job}</a></dd>

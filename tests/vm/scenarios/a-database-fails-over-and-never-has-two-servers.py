@@ -54,12 +54,15 @@ def last_order(before: float = 1e10) -> float:
     return float(sql(f"SELECT coalesce(max({time}), 0) FROM pgbench_history WHERE {time} < {before}"))
 
 
+def rounds() -> set:
+    return {ask("GET", "/drover/v1/volumes/%2Fshop%2Fdb:data")["volume"]["standby"].get("at")}
+
+
 def takes_orders() -> dict:
     """Waits for a new order, and then for a round that has it. Returns the server."""
     since = now()
     eventually("pgbench writes", lambda: last_order() > since, timeout=120)
     log.log(f"{pgbench_transactions(sql)} transactions")
-    rounds = lambda: {ask("GET", "/drover/v1/volumes/%2Fshop%2Fdb:data")["volume"]["standby"].get("at")}
     seen = rounds()
     for _ in range(2):
         seen |= eventually("a round is whole", lambda: rounds() - seen - {None}, timeout=120)
