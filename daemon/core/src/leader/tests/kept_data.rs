@@ -421,6 +421,29 @@ fn a_migration_waits_for_the_copy_of_its_dependencies_and_only_an_operator_undoe
 }
 
 #[test]
+fn a_database_starts_on_its_returned_data_only_after_the_newer_version_has_stopped() {
+    for is_stopping in [false, true] {
+        let mut nodes = Nodes::shop();
+        nodes.end_migration();
+        if is_stopping {
+            nodes.sim.put_by_force(|app| app.instances = 0);
+            nodes.sim.decide_and_apply();
+        }
+        nodes.roll_back();
+        let owner = VolumeOwner::App(AppId::parse("/db").unwrap());
+        let old = nodes.sim.state.task_of_instance(&owner, 0).unwrap().clone();
+        nodes.sim.report(&old.agent, &old.id, old.seq + 1, TaskState::Killed);
+        for _ in 0..3 {
+            nodes.sim.pass(1000);
+            nodes.sim.decide_and_apply();
+        }
+        assert!(nodes.sim.state.task_of_instance(&owner, 0).is_none(), "{is_stopping}");
+        nodes.pass(3);
+        assert!(nodes.sim.state.task_of_instance(&owner, 0).is_some_and(Task::is_running), "{is_stopping}");
+    }
+}
+
+#[test]
 fn a_system_with_reflinks_heals_by_default_and_never_fails_for_its_copy() {
     let slow: Operation = |it| {
         it.deploy("v2", true);

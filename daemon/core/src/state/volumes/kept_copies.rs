@@ -5,6 +5,7 @@ use crate::model::apps::rehearsal::RehearsalStage;
 use crate::model::apps::rollout::{Held, RolloutPhase};
 use crate::model::cluster::ability::Ability;
 use crate::model::ids::{AppId, TaskId, VolumeId};
+use crate::model::tasks::task::Task;
 use crate::model::time::Timestamp;
 use crate::model::volumes::kept_data::{DataGuard, DataOutcome, GuardStage, KeepChange, Keeping, KeptCopy};
 use crate::model::volumes::volume::Volume;
@@ -117,6 +118,14 @@ impl ClusterState {
             && !self.copies.found.contains_key(id)
             && self.tasks_of_volume(id).next().is_none()
             && self.volume_of(&copy.owner, copy.instance, &copy.name).is_some_and(has_data)
+    }
+
+    /// A task that was stopped for the return to this volume's data, and still runs on a node that is up. It could write that data through
+    /// the next task of the volume. This looks at all tasks if a transfer has made the directory.
+    pub(super) fn undone_task(&self, volume: &Volume, is_gone: &dyn Fn(&Task) -> bool) -> Option<&Task> {
+        let why = reason_of_return(volume.id.transfer()?);
+        let is_undone = |task: &Task| task.kill.as_ref().is_some_and(|kill| kill.why == why);
+        self.tasks.values().find(|task| is_undone(task) && self.is_agent_up(&task.agent) && !is_gone(task))
     }
 
     pub(super) fn check_keep(&self, change: &KeepChange) -> Result<(), VolumeConflict> {
@@ -248,7 +257,7 @@ impl ClusterState {
         ids.iter().for_each(|id| self.adopt(id, events));
         let Some(record) = self.apps.share(app) else { return };
         let Some(guard) = record.guard().filter(|_| is_automatic) else {
-            return self.leave_newer_versions(&record, kept.version, events);
+            return self.leave_newer_versions(&record, &kept, events);
         };
         let (set, version, at) = (format!("{set}-failed"), record.app.version, events.at);
         let left = KeptCopy { set, version, source: None, at, until: at + guard.period, ..kept };
@@ -260,13 +269,17 @@ impl ClusterState {
     }
 
     /// No newer code may migrate the returned data again or write it: not the tasks that run, and not the replacement of a lost instance.
-    fn leave_newer_versions(&mut self, record: &AppRecord, version: Timestamp, events: &mut EventSink) {
-        let app = &record.app;
+    fn leave_newer_versions(&mut self, record: &AppRecord, kept: &KeptCopy, events: &mut EventSink) {
+        let (app, version, why) = (&record.app, kept.version, reason_of_return(&kept.set));
         let tasks: Vec<TaskId> = self.tasks_of_app(&app.id).map(|task| task.id.clone()).collect_vec();
         let one_offs = record.one_offs.iter().filter(|one| one.has_task()).map(|one| &one.task);
         for task in tasks.iter().chain(one_offs) {
-            // It may have a kill request already.
-            _ = self.kill_task(task, "its app returns to earlier data", events.at, events);
+            // It may have a kill request already. The volumes wait for it all the same.
+            if self.kill_task(task, &why, events.at, events).is_err()
+                && let Some(kill) = self.tasks.get_mut(task).and_then(|task| task.kill.as_mut())
+            {
+                kill.why.clone_from(&why);
+            }
         }
         let is_healthy_newer = record.healthy_version().is_some_and(|healthy| !self.has_program_of(healthy, app));
         let undone = record
@@ -285,4 +298,10 @@ impl ClusterState {
             rollout.seats.clear();
         }
     }
+}
+
+/// The reason in the kill requests of a return to this set. [`ClusterState::undone_task`] finds the tasks by it, so a change of the text
+/// needs a new cluster version.
+fn reason_of_return(set: &str) -> String {
+    format!("its app returns to the kept data {set}")
 }

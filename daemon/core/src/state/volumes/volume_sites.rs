@@ -48,7 +48,7 @@ pub enum VolumeWait {
     Missing { name: String, of: String },
     /// The volume is moved or imported.
     Busy { volume: String, phase: String },
-    /// Another task writes the volume, or has the number of the instance.
+    /// Another task writes the volume, has the number of the instance, or has a version that the return to kept data has undone.
     Used { task: String },
     /// A writable `of` waits as long as the app that owns the volume has instances.
     Wanted { volume: String, app: String },
@@ -121,7 +121,11 @@ impl ClusterState {
                 self.wait_for_copies((&owner, instance, &request.name), None)
             }
         });
-        let wait = of_copies.or_else(of_node).or_else(of_volumes).or_else(of_move).or_else(of_number);
+        let of_return = || {
+            let task = volumes.iter().flatten().find_map(|volume| self.undone_task(volume, is_gone))?;
+            Some(VolumeWait::Used { task: task.id.to_string() })
+        };
+        let wait = of_copies.or_else(of_node).or_else(of_volumes).or_else(of_move).or_else(of_number).or_else(of_return);
         VolumeSite { volumes, anchor, wait }
     }
 
