@@ -6,6 +6,7 @@ use super::launch::LaunchKey;
 use super::placement::LaunchRequest;
 use crate::decide::change::{self, Edit};
 use crate::decide::matcher::fits;
+use crate::decide::preparations;
 use crate::model::apps::rehearsal::{Rehearsal, RehearsalChange, RehearsalStage};
 use crate::model::apps::rehearsal_path::{id_of, is_copy};
 use crate::model::frameworks::quota::unreserved_part;
@@ -136,7 +137,10 @@ fn removals(state: &ClusterState, group: &GroupId, at: Timestamp, new_id: &mut d
     if !edits.is_empty() {
         let deployment = DeploymentId::new(new_id());
         let request = change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now: at };
-        return change::plan(state, request).iter().map(change::Plan::command).collect_vec();
+        let Ok(mut plan) = preparations::plan(state, request) else { return Vec::new() };
+        // A client may have changed copies and other apps in one request.
+        plan.take_over_steps(state, |app| !group.contains(app));
+        return vec![plan.command()];
     }
     if !state.has_rest_of_rehearsal(group) {
         let change = Box::new(RehearsalChange::ClearRehearsal { group: group.clone() });

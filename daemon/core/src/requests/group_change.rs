@@ -5,6 +5,7 @@ use crate::decide::change::{self, ChangeError, Edit, Limits};
 use crate::model::apps::app::App;
 use crate::model::apps::deployment::Deployment;
 use crate::model::apps::group::{FormerDefinition, Group, GroupChanges, Member, paths_upwards};
+use crate::model::apps::rehearsal_path::{is_copy, rehearsal_of};
 use crate::model::ids::{AppId, DeploymentId, GroupId};
 use crate::model::time::Timestamp;
 use crate::state::{ClusterState, Command, Rejection};
@@ -96,7 +97,7 @@ impl Plan {
 /// The first problem found.
 pub fn plan(state: &ClusterState, limits: Limits, request: Request) -> Result<Plan, Error> {
     let Request { id, edit, force, deployment, now } = request;
-    let (groups, edits) = match edit {
+    let (mut groups, mut edits) = match edit {
         GroupEdit::Define(outlines, apps) => define(state, &id, &outlines, apps),
         _ if !state.has_group(&id) => return Err(Error::Unknown(id)),
         GroupEdit::Restore(version) if !state.group_versions(&id).contains(&version) => {
@@ -110,6 +111,12 @@ pub fn plan(state: &ClusterState, limits: Limits, request: Request) -> Result<Pl
         }
         GroupEdit::Remove => replace(state, &id, &[]),
     };
+    // The end of a rehearsal cancels the deployments of its copies, so a change of `/` leaves these out.
+    if !is_copy(id.as_str()) {
+        let is_rehearsed = |path: &str| rehearsal_of(path).is_some_and(|group| state.rehearsals.contains_key(group));
+        edits.retain(|app, _| !is_rehearsed(app.as_str()));
+        groups.retain(|group, to| to.is_none() || !is_rehearsed(group.as_str()));
+    }
     let request = change::Request { edits, force, kill_first: BTreeSet::new(), deployment, now };
     let (mut plan, regrouped) = plan_together(state, limits, groups, request)?;
     plan.apps.take_over_steps(&regrouped, |app| id.contains(app));

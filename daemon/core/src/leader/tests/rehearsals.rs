@@ -11,6 +11,7 @@ use crate::model::volumes::kept_data::KeepChange;
 use crate::model::volumes::volume::{Volume, VolumeRequest};
 use crate::model::volumes::volume_change::VolumeChange;
 use crate::requests::access::{self, tests::deployer};
+use crate::requests::group_change::{self, GroupEdit};
 use crate::requests::rehearsal_steps::{self, StartError};
 use crate::state::Rejection;
 
@@ -201,6 +202,37 @@ fn a_rehearsal_ends_with_all_its_copies_and_nothing_else() {
         assert_eq!(state.discarded.len(), usize::from(is_over));
         assert!(!is_over || shop.sim.queue.is_empty());
     }
+}
+
+#[test]
+fn a_change_of_the_root_group_leaves_out_the_copies() {
+    let shop = Shop::rehearsing();
+    let limits = change::Limits { apps: 9, instances: 9, instances_total: 9, kill_grace: Millis(60_000) };
+    for (path, prefix) in [("/", ""), (GROUP, GROUP)] {
+        let (id, deployment) = (GroupId::parse(path).unwrap(), DeploymentId::new("group"));
+        let request = group_change::Request { id, edit: GroupEdit::Remove, force: true, deployment, now: shop.sim.now };
+        let plan = group_change::plan(&shop.sim.state, limits, request).unwrap();
+        let removed = plan.apps.changes.iter().map(|change| change.id.as_str()).join(" ");
+        assert_eq!(removed, format!("{prefix}/shop/db {prefix}/shop/web"));
+    }
+}
+
+#[test]
+fn the_removal_of_the_copies_continues_the_steps_of_other_apps() {
+    let (mut shop, copy) = (Shop::rehearsing(), format!("{GROUP}/shop/db"));
+    let scale = |path: &str, instances: u32| {
+        let app = App { instances, ..shop.sim.state.apps[path].app.clone() };
+        (app.id.clone(), Edit::Put(Box::new(app)))
+    };
+    let (edits, deployment) = (BTreeMap::from([scale(&copy, 0), scale("/shop/web", 3)]), DeploymentId::new("both"));
+    let request = change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now: shop.sim.now };
+    let command = change::plan(&shop.sim.state, request).unwrap().command();
+    shop.sim.apply(command).result.unwrap();
+    shop.end();
+    shop.sim.new_leader();
+    shop.sim.decide_and_apply();
+    assert!(!shop.sim.state.apps.contains_key(copy.as_str()));
+    assert_eq!(shop.sim.state.deployments_of(&AppId::parse("/shop/web").unwrap()).count(), 1);
 }
 
 #[test]
