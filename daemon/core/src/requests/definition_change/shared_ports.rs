@@ -4,6 +4,7 @@
 use crate::decide::services::ServiceDefinition;
 use crate::decide::services::labels::{Labels, Origin};
 use crate::model::apps::app::App;
+use crate::model::apps::rehearsal_path::is_copy;
 use crate::model::ids::AppId;
 use crate::state::{AppChange, ClusterState};
 use itertools::Itertools;
@@ -27,6 +28,8 @@ pub(super) fn warnings(state: &ClusterState, changes: &[AppChange]) -> Vec<Strin
     }
     let changed: BTreeMap<&AppId, Option<&App>> = changes.iter().map(|change| (&change.id, change.to.as_ref())).collect();
     let unchanged = state.apps.values().map(|record| &record.app).filter(|app| !changed.contains_key(&app.id));
+    // No edge serves the copies of a rehearsal.
+    let unchanged = unchanged.filter(|app| !is_copy(app.id.as_str()));
     let kept = changed.values().copied().flatten().flat_map(ports).filter(|port| !is_new(port));
     let mut holders: BTreeMap<u16, Vec<Port<'_>>> = new.iter().map(|port| (number(*port), Vec::new())).collect();
     for port in unchanged.flat_map(ports).chain(kept) {
@@ -74,4 +77,33 @@ fn conflict(port: Port<'_>, other: Port<'_>) -> Option<String> {
              a free one"
         )
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::change::{self, Edit, Plan, Request};
+    use crate::model::apps::app::{PortDefinition, Program};
+    use crate::model::ids::DeploymentId;
+    use crate::model::time::Timestamp;
+    use std::collections::BTreeSet;
+
+    fn plan(state: &ClusterState, path: &str, labels: BTreeMap<String, String>) -> Plan {
+        let port = PortDefinition { port: 10_000, protocol: "tcp".into(), name: None, labels: BTreeMap::new() };
+        let app = App { ports: vec![port], labels, ..App::new(AppId::parse(path).unwrap(), Program::Shell("web".into())) };
+        let (edits, deployment) = (BTreeMap::from([(app.id.clone(), Edit::Put(Box::new(app)))]), DeploymentId::new("d"));
+        let request = Request { edits, force: false, kill_first: BTreeSet::new(), deployment, now: Timestamp(1_000_000) };
+        change::plan(state, request).unwrap()
+    }
+
+    #[test]
+    fn the_service_port_of_a_copy_is_free_for_production() {
+        for (holder, expected) in [("/web", 1), ("/rehearsal--1a2b3c4d/web", 0)] {
+            let mut state = ClusterState::at_newest_version();
+            state.apply(&plan(&state, "/web", BTreeMap::new()).command()).result.unwrap();
+            state.apps.get_mut("/web").unwrap().app.id = AppId::parse(holder).unwrap();
+            let served = plan(&state, "/shop", BTreeMap::from([("HAPROXY_GROUP".to_owned(), "external".to_owned())]));
+            assert_eq!(warnings(&state, &served.changes).len(), expected, "{holder}");
+        }
+    }
 }
