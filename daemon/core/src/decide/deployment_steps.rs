@@ -7,6 +7,7 @@ use crate::model::apps::deployment::{ActionKind, Deployment};
 use crate::model::apps::instance::Instance;
 use crate::model::clock::Clock;
 use crate::model::ids::AppId;
+use crate::model::tasks::health::Verdict;
 use crate::model::tasks::task::TaskState;
 use crate::model::time::Timestamp;
 use crate::state::ClusterState;
@@ -59,11 +60,13 @@ pub fn is_fully_up(state: &ClusterState, app: &AppId, now: Timestamp) -> bool {
     has_all_instances(state, app, |_, settling, instance| settling.is_up(instance, now))
 }
 
-/// Whether an instance was running, is unreachable, and is never replaced, so that a deployment would wait for its node.
+/// Whether an instance has passed its checks, is unreachable, and is never replaced, so that a deployment would wait for its node.
 fn is_never_replaced(app: &App, instance: Instance<'_>) -> bool {
     let is_replaced = |since| app.unreachable_strategy().inactive_at(since).is_some();
+    let has_passed = instance.verdict() != Verdict::Unknown && instance.has_been_healthy() && instance.is_ready();
     !instance.is_being_killed()
         && instance.has_started()
+        && has_passed
         && instance.unreachable_since().is_some_and(|since| !is_replaced(since))
 }
 

@@ -168,6 +168,26 @@ fn what_stays_as_it_is_for_ever_keeps_no_other_instance_from_being_replaced() {
 }
 
 #[test]
+fn the_loss_of_a_node_completes_no_deployment_whose_instance_has_never_passed_its_checks() {
+    for has_passed in [false, true] {
+        let mut sim = Sim::new(&["a1"]);
+        sim.put(|app| {
+            (app.instances, app.settling, app.unreachable) = (1, None, UnreachableStrategy::Disabled);
+            app.checks.health = vec![tcp()];
+        });
+        sim.settle();
+        if has_passed {
+            sim.check(|_| Verdict::Healthy);
+        }
+        let agent = sim.state.tasks.values().next().unwrap().agent.clone();
+        sim.cut.insert(agent.clone());
+        sim.apply(Command::MarkAgentUnreachable { agent, at: sim.now }).result.unwrap();
+        sim.settle();
+        assert_eq!(sim.state.deployments.is_empty(), has_passed);
+    }
+}
+
+#[test]
 fn one_failed_check_holds_up_no_deployment() {
     let mut sim = Sim::with_checks(4, 1000);
     let flaky = sim.up().pop_first();
