@@ -181,6 +181,12 @@ fn affected(state: &ClusterState, id: &AppId, set: &KeptSet<'_>) -> Vec<String> 
         if current.is_some_and(|volume| volume.agent != copy.agent) {
             warnings.push(format!("{name} returns to {}, which has the copy", copy.host));
         }
+        let mut tasks = current.into_iter().flat_map(|volume| state.tasks_of_volume(&volume.id));
+        if let Some(task) = tasks.find(|task| task.unreachable_since.is_some()) {
+            let host = &task.host;
+            warnings
+                .push(format!("{name} may still run on {host}: make sure that {host} is off, or that no client reaches it"));
+        }
         if current.is_some_and(|volume| state.whole_round_of(volume).is_some()) {
             warnings.push(format!("{name} has no standby until a new round has copied the returned data"));
         }

@@ -525,6 +525,19 @@ fn attempts_at_a_migration_do_not_displace_the_data_from_before_the_first() {
 }
 
 #[test]
+fn a_return_from_an_unreachable_node_warns_that_the_instance_may_still_run() {
+    let mut nodes = Nodes::database();
+    nodes.deploy("v2", false);
+    nodes.pass(10);
+    nodes.start_move();
+    nodes.pass(10);
+    assert_eq!(nodes.rollback().unwrap().1, ["/web returns to b1, which has the copy"]);
+    let (agent, at) = (nodes.volume().agent, nodes.sim.now);
+    nodes.sim.apply(Command::MarkAgentUnreachable { agent, at }).result.unwrap();
+    assert!(nodes.rollback().unwrap().1[1].starts_with("/web may still run on a1"));
+}
+
+#[test]
 fn a_return_gives_up_the_standby_of_the_replaced_data_and_warns_of_that() {
     let mut nodes = Nodes::shop();
     nodes.end_migration();
