@@ -111,7 +111,10 @@ fn add_piles(state: &ClusterState, problems: &mut Problems) {
             }
         };
         let pile = Warning {
-            because: Some("Each import and each restore keeps what it replaces, and that uses disk space.".to_owned()),
+            because: Some(
+                "Imports, restores, promotions and rollbacks with data keep what they replace, and that uses disk space."
+                    .to_owned(),
+            ),
             next: Some(next.to_owned()),
             remedy: Some(format!("drover volumes list {name}")),
             ..about_owner(copy, Severity::Warning, format!("volume {name} has {count} superseded copies"))

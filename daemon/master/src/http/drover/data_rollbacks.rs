@@ -71,7 +71,7 @@ fn problem(id: &AppId, error: Error) -> ProblemResponse {
     let unchanged = ProblemResponse::conflict(format!("{id} cannot return to kept data; nothing was changed"));
     match error {
         Error::NoData(kept) if kept.is_empty() => unchanged
-            .because("it has none: rollout.keepData was not set before its last new version, or the copies have expired")
+            .because("it has none: rollout.keepData was not set before its last new version, a rollback has used the copy, or it has expired")
             .remedy(format!("drover backups list {id}")),
         Error::NoData(kept) => {
             let kept = kept.iter().map(|(set, version)| format!("{set} of version {version}")).join(", and ");
