@@ -138,7 +138,8 @@ with subtest("its agent hangs"):
     pid = home.get_unit_property("droverd-agent.service", "MainPID")
     home.succeed(f"kill -STOP {pid}")
     wait_node(home, "unreachable")
-    assert "fails over in" in master.execute("drover why /shop/db")[1]
+    why = master.execute("drover why /shop/db")[1]
+    assert "fails over in" in why and "if it is lost, start the instance" not in why, why
     # The server still runs, and the failover would lose what it confirms now.
     eventually("its clients are disconnected", lambda: any("aborted" in line for line in journal(agents[1], "DROVER_APP=/shop/orders", f"--since=@{lost_at}")))
     assert not has_stopped(server)

@@ -11,7 +11,7 @@ use crate::model::cluster::secret::SecretRef;
 use crate::model::ids::SecretName;
 use crate::model::time::Timestamp;
 use crate::model::volumes::kept_data::DataOutcome;
-use crate::state::{AppChange, AppRecord, ClusterState, Command};
+use crate::state::{AppChange, AppRecord, ClusterState, Command, KeptSet};
 use itertools::Itertools;
 
 /// The warning about the rollback of an app that has data.
@@ -102,10 +102,12 @@ pub fn warn_of_revert(state: &ClusterState, deployment: &Deployment) -> Option<S
 }
 
 fn warn_about(state: &ClusterState, definitions: &mut dyn Iterator<Item = &App>) -> Option<String> {
-    let apps = definitions.filter(|to| returns_to_newer_data(state, to)).map(|to| to.id.as_str()).collect_vec();
+    let apps = definitions.filter(|to| returns_to_newer_data(state, to)).map(|to| &to.id).collect_vec();
+    let is_kept = apps.iter().any(|id| state.kept_sets(Some(id)).iter().any(KeptSet::is_usable));
+    let warning = if is_kept { KEPT_DATA } else { NEWER_DATA };
     let more = apps.len().saturating_sub(NAMED_MAX);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-    (!apps.is_empty()).then(|| format!("{}{more}: {NEWER_DATA}", apps.iter().take(NAMED_MAX).join(", ")))
+    (!apps.is_empty()).then(|| format!("{}{more}: {warning}", apps.iter().take(NAMED_MAX).join(", ")))
 }
 
 fn returns_to_newer_data(state: &ClusterState, to: &App) -> bool {

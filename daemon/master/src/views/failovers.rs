@@ -102,7 +102,7 @@ fn past(state: &ClusterState, now: Timestamp) -> impl Iterator<Item = (&Volume, 
         let (of, host) = (StandbyId::of(copy)?, &copy.host);
         let warning = Warning {
             since: Some(copy.created_at.into()),
-            because: Some(format!("{host} did not answer. The instance has the data of {moment}, and lacks what it wrote after that.")),
+            because: Some(format!("{host} did not answer. The instance has started with the data of {moment}, without what it wrote after that.")),
             next: Some(format!(
                 "The former data stays on {host}, in superseded copies such as {}. Export what you need, then delete them. This \
                  problem ends then, or after a day.",

@@ -78,6 +78,8 @@ pub struct Promotable {
     pub host: String,
     /// The moment of its data.
     pub at: Timestamp,
+    /// Whether its app has `failover`.
+    has_failover: bool,
 }
 
 impl ClusterState {
@@ -145,7 +147,10 @@ impl ClusterState {
         }
         let (name, backup) = (volume.to_string(), self.restorable(volume));
         let standby = self.whole_round_of(volume).zip(StandbyId::of(volume));
-        let standby = standby.map(|(round, of)| Box::new(Promotable { of, host: round.host.clone(), at: round.at }));
+        let standby = standby.map(|(round, of)| {
+            let has_failover = self.standby_policy(&of).is_some_and(|policy| policy.failover.is_some());
+            Box::new(Promotable { of, host: round.host.clone(), at: round.at, has_failover })
+        });
         match self.agents.get(&volume.agent).map(|agent| (agent.info.host.clone(), self.is_name_taken(agent))) {
             None => VolumeWait::Removed { volume: name, host: volume.host.clone(), backup, standby },
             Some((host, true)) => VolumeWait::NameTaken { volume: name, host, backup, standby },
@@ -421,6 +426,12 @@ impl VolumeWait {
             format!("{}restore it on another node with {with}", self.standby().map(promote).unwrap_or_default())
         };
         match self {
+            // A promotion by an operator would not wait until the old instance has stopped.
+            Self::Unreachable { volume, host, standby: Some(standby), .. } if standby.has_failover => Some(format!(
+                "start {host}, or wait for the failover. Only if `drover why {}` says that this is blocked, {}",
+                standby.of.app,
+                restore(volume)
+            )),
             Self::Unreachable { volume, host, .. } => Some(format!("start {host}; if it is lost, {}", restore(volume))),
             Self::NameTaken { volume, host, .. } => Some(format!(
                 "if the new {host} has the former disk, get its data back with `drover nodes remove {host}` and `drover volumes move \
