@@ -74,7 +74,7 @@ masters[:] = agents[:] = new
 internet.point(SHOP, n4)
 
 with subtest("an unknown name restores nothing"):
-    assert "but n1, n2, n3" in n4.fail(f"cd; {RESTORE} n9 2>&1")
+    assert "its masters are n1, n2, n3" in n4.fail(f"cd; {RESTORE} n9 2>&1")
     n4.fail(f"test -e {STATE}/master/pki/identity.json")
 
 with subtest("one command on each machine, and one more"):
