@@ -70,8 +70,12 @@ impl Nodes {
 
     /// `/web` migrates `/db`.
     fn shop() -> Self {
+        Self::shop_with(with_volume)
+    }
+
+    fn shop_with(database: fn(&mut App)) -> Self {
         let mut nodes = Self::new(false, |app| (app.program, app.rollout) = (Program::Shell("v1".into()), POLICY));
-        nodes.sim.put_app("/db", with_volume, false);
+        nodes.sim.put_app("/db", database, false);
         nodes.pass(1);
         nodes.change(|app| {
             app.before_deploy = Some(Box::new(OneOffCommand { program: Program::Shell("m".into()), timeout: Millis(60_000) }));
@@ -553,10 +557,11 @@ fn a_return_gives_up_the_standby_of_the_replaced_data_and_warns_of_that() {
 #[test]
 fn a_round_is_due_after_a_migration_even_if_one_was_in_progress() {
     for is_in_progress in [false, true] {
-        let mut nodes = Nodes::shop();
+        let mut nodes = Nodes::shop_with(|app| {
+            with_volume(app);
+            app.standby = Some(StandbyPolicy { every: Millis::from_secs(600), failover: None });
+        });
         nodes.sim.connect("a1");
-        let policy = StandbyPolicy { every: Millis::from_secs(600), failover: None };
-        nodes.sim.state.apps.get_mut("/db").unwrap().app.standby = Some(policy);
         let (volume, now) = (nodes.volume(), nodes.sim.now);
         let change = |step| VolumeChange::ChangeStandby { of: StandbyId::of(&volume).unwrap(), step };
         let due = |it: &Nodes| crate::leader::standbys::due(&it.sim.state, &BTreeSet::new(), &|_| true, it.sim.now).len();
