@@ -90,7 +90,9 @@ pub(crate) fn described(root: &Path) -> BTreeMap<PathBuf, String> {
         let (mut names, mut value) = ([0; 4096], [0; 4096]);
         let length = llistxattr(&full, &mut names[..]).unwrap();
         let mut extended = BTreeMap::new();
-        for name in names[..length].split(|byte| *byte == 0).filter(|name| !name.is_empty()) {
+        // XFS lists each ACL a second time, in its own format.
+        let is_own = |name: &&[u8]| !name.is_empty() && !name.starts_with(b"trusted.SGI_ACL_");
+        for name in names[..length].split(|byte| *byte == 0).filter(is_own) {
             let length = lgetxattr(&full, name, &mut value[..]).unwrap();
             extended.insert(name.escape_ascii().to_string(), value[..length].escape_ascii().to_string());
         }
