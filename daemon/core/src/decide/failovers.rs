@@ -56,6 +56,8 @@ pub enum Obstacle {
     Drained,
     /// No round has been completed, or restored masters have only found one.
     NoRound,
+    /// The last whole round began before a `beforeDeploy` had succeeded.
+    Migrated,
     /// The last whole round was older than the [bound](age_max) when the node was lost.
     TooOld {
         /// Its age then.
@@ -174,6 +176,9 @@ fn usable_round<'a>(
     let age = lost_since.since(round.at);
     if age > max {
         return Err(Obstacle::TooOld { age, max });
+    }
+    if round.precedes_migration {
+        return Err(Obstacle::Migrated);
     }
     // A promotion gives up the newest data, which is only worth it if the instance starts.
     let is_cordoned = state.agents.get(&round.agent).is_some_and(|agent| agent.cordon.is_some());

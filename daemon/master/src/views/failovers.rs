@@ -65,6 +65,11 @@ fn blocked(Failover { of, agent, lost_since, wait, promotion }: &Failover<'_>, n
         Obstacle::Drained => format!("Start {host}, and resume it. Or promote the standby with `drover volumes promote {of}`."),
         Obstacle::TooOld { .. } => format!("Start {host}. Or accept the loss, with `drover volumes promote {of} --force`."),
         Obstacle::NoRound => format!("Start {host}. `drover why {}` has the other ways out.", of.app),
+        Obstacle::Migrated => {
+            format!(
+                "Start {host}. Or promote the standby with `drover volumes promote {of} --force`, and repeat the migration."
+            )
+        }
         Obstacle::Misfit(_) => format!("Start {host}, or let the instance fit on the node of its standby."),
         Obstacle::Conflict(_) => format!("Start {host}, or remove that cause."),
     };
@@ -122,6 +127,7 @@ fn cause(obstacle: &Obstacle, host: &str) -> String {
         Obstacle::NoLease(task) => format!("the task {task} writes its volumes, and was launched without a lease"),
         Obstacle::Drained => format!("a drain of {host} has stopped it, and its standby may lack its last writes"),
         Obstacle::NoRound => "no round of its standby has been completed".to_owned(),
+        Obstacle::Migrated => "its standby may have the data from before the last beforeDeploy".to_owned(),
         Obstacle::TooOld { age, max } => {
             format!("its standby was {} old when {host} was lost, and the limit is {}", span(*age), span(*max))
         }

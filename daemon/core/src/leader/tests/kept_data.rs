@@ -582,6 +582,39 @@ fn a_round_is_due_after_a_migration_even_if_one_was_in_progress() {
 }
 
 #[test]
+fn only_a_round_that_began_after_a_migration_fails_over() {
+    for (steps, fails_over) in [
+        ("begin r1, end r1", true),
+        ("begin r1, end r1, migrate", false),
+        ("begin r1, end r1, begin r2, migrate, end r2", false),
+        ("begin r1, end r1, migrate, begin r2", false),
+        ("begin r1, end r1, migrate, begin r2, end r2", true),
+    ] {
+        let mut nodes = Nodes::shop_with(|app| {
+            with_volume(app);
+            app.standby = Some(StandbyPolicy { every: Millis::from_secs(600), failover: Some(Millis::from_secs(30)) });
+        });
+        nodes.sim.connect("a1");
+        for words in steps.split(", ") {
+            let (volume, now) = (nodes.volume(), nodes.sim.now);
+            let step = match words.split_once(' ') {
+                Some(("begin", id)) => StandbyStep::Begin(Round::new(id, &[&volume], &nodes.sim.state.agents["a1"].info, now)),
+                Some((_, id)) => StandbyStep::Complete { round: id.to_owned(), moment: now, empty: Vec::new() },
+                None => {
+                    nodes.end_migration();
+                    continue;
+                }
+            };
+            assert!(nodes.propose(VolumeChange::ChangeStandby { of: StandbyId::of(&volume).unwrap(), step }), "{steps}");
+        }
+        nodes.sim.cut.insert(AgentId::new("b1"));
+        nodes.sim.apply(Command::MarkAgentUnreachable { agent: AgentId::new("b1"), at: nodes.sim.now }).result.unwrap();
+        nodes.sim.pass_with_decisions(60);
+        assert_eq!(nodes.volume().host == "a1", fails_over, "{steps}");
+    }
+}
+
+#[test]
 fn the_notice_of_a_failed_rollout_warns_of_newer_data_unless_its_own_data_has_returned() {
     let mut nodes = Nodes::database();
     nodes.deploy("v2", true);

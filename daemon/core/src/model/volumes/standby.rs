@@ -95,6 +95,9 @@ pub struct Round {
     /// Whether the masters only know it from the listing of its node. Its source is then a guess, so only an operator promotes or deletes it.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub is_found: bool,
+    /// Whether a `beforeDeploy` has succeeded since it began. The new version may not work with its data, so only an operator promotes it.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub precedes_migration: bool,
 }
 
 /// The copy of one volume in a round.
@@ -234,7 +237,16 @@ impl Round {
             RoundDirectory { copy, source: volume.id.clone(), is_empty: false }
         };
         let directories = volumes.iter().map(directory).collect();
-        Self { id: transfer.id, agent: transfer.to, host: transfer.host, at, directories, misfit: None, is_found: false }
+        Self {
+            id: transfer.id,
+            agent: transfer.to,
+            host: transfer.host,
+            at,
+            directories,
+            misfit: None,
+            is_found: false,
+            precedes_migration: false,
+        }
     }
 
     /// Its directory for the volume with this name.

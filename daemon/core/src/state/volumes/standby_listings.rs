@@ -43,7 +43,16 @@ impl ClusterState {
             let of = directories.iter().map(|it| StandbyId::of(&it.copy)).all_equal_value().ok()??;
             let is_whole = directories.len() == mark.directories as usize;
             let (id, agent, host) = (id.to_owned(), agent.clone(), host.clone());
-            let round = Round { id, agent, host, at: mark.begun_at, directories, misfit: None, is_found: true };
+            let round = Round {
+                id,
+                agent,
+                host,
+                at: mark.begun_at,
+                directories,
+                misfit: None,
+                is_found: true,
+                precedes_migration: false,
+            };
             let step = StandbyStep::Find { round, is_whole };
             self.accepts_step(&of, &step).then_some(VolumeChange::ChangeStandby { of, step })
         };

@@ -167,7 +167,9 @@ impl ClusterState {
             self.idle_volume(&volume.id)?;
             let agent = self.agents.get(&volume.agent);
             if let Fence::LeaseEnded { lost_since } = fence
-                && (whole.is_found || agent.and_then(|agent| agent.reachability.since()) != Some(*lost_since))
+                && (whole.is_found
+                    || whole.precedes_migration
+                    || agent.and_then(|agent| agent.reachability.since()) != Some(*lost_since))
             {
                 return Err(VolumeConflict::Outdated);
             }
@@ -220,6 +222,7 @@ impl ClusterState {
         for of in instances {
             if let Some(standby) = self.standbys.get_mut(&of.to_string()) {
                 standby.tried_at = Timestamp::default();
+                standby.whole.iter_mut().chain(&mut standby.begun).for_each(|round| round.precedes_migration = true);
             }
         }
     }

@@ -77,6 +77,9 @@ fn warnings(state: &ClusterState, of: &StandbyId, round: &Round, volumes: &[&Vol
     let found = round.is_found.then(|| {
         "the masters were restored, and do not know whether the volumes were replaced after this standby was made".to_owned()
     });
+    let unmigrated = round.precedes_migration.then(|| {
+        "the standby may have the data from before the last beforeDeploy: repeat that command with `drover apps run`".to_owned()
+    });
     let renamed = state.has_host_name_of_node(&of.owner()).then(|| {
         format!(
             "{} has the host name of its node, which changes to {host}: if its program stores data under that name, it will not find \
@@ -84,5 +87,5 @@ fn warnings(state: &ClusterState, of: &StandbyId, round: &Round, volumes: &[&Vol
             of.app
         )
     });
-    misfit.into_iter().chain(lacking).chain(found).chain(renamed).collect_vec()
+    misfit.into_iter().chain(lacking).chain(found).chain(unmigrated).chain(renamed).collect_vec()
 }
