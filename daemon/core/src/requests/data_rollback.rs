@@ -4,8 +4,9 @@
 use crate::decide::change::{self, ChangeError, Edit, Limits};
 use crate::decide::kept_data::command;
 use crate::model::apps::app::App;
-use crate::model::cluster::permissions::is_within;
+use crate::model::cluster::permissions::{is_within, overlaps};
 use crate::model::ids::{AppId, DeploymentId};
+use crate::model::jobs::job::Job;
 use crate::model::tasks::sandbox::notifies_ready;
 use crate::model::tasks::written_paths::WrittenPaths;
 use crate::model::time::Timestamp;
@@ -90,7 +91,11 @@ pub fn plan<'a>(state: &'a ClusterState, record: &AppRecord, limits: Limits, req
     state.check_volume_change(&VolumeChange::Keep(data(record.app.version))).map_err(Error::Volume)?;
 
     let restored = App { instances: record.app.instances, ..record.versions[&set.kept.version].clone() };
-    let warnings = not_covered(state, &record.app, &set.copies).into_iter().chain(affected(state, id, &set)).collect_vec();
+    let warnings = not_covered(state, &record.app, &set.copies)
+        .into_iter()
+        .chain(affected(state, id, &set))
+        .chain(newer_jobs(state, &set))
+        .collect_vec();
     let force = force || state.deployments_of(id).all(|other| other.apps().into_iter().all(|app| app == id));
     let edits = [(id.clone(), Edit::Put(Box::new(restored)))].into();
     let request = change::Request { edits, force, kill_first: BTreeSet::new(), deployment, now };
@@ -201,6 +206,24 @@ fn affected(state: &ClusterState, id: &AppId, set: &KeptSet<'_>) -> Vec<String> 
             .extend((!clients.is_empty()).then(|| format!("what {clients} wrote to {name} since the copy is replaced too")));
     }
     warnings
+}
+
+/// The warning about the jobs that may write the data of a set with a newer program. Jobs have no history to return to, and no
+/// dependencies that would show which data they use.
+fn newer_jobs(state: &ClusterState, set: &KeptSet<'_>) -> Option<String> {
+    let groups: BTreeSet<_> = set.copies.iter().map(|copy| copy.owner.group()).chain([set.kept.app.group()]).collect();
+    let is_near = |job: &&Job| {
+        let own = VolumeOwner::of_job(job).group();
+        groups.iter().any(|group| overlaps(group.as_str(), own.as_str()))
+    };
+    let jobs = state.jobs.values().map(|entry| &entry.job).filter(|job| !job.disabled && job.changed_at > set.kept.version);
+    let names = named(jobs.filter(is_near).sorted_by_key(|job| job.options.group.is_none()).map(|job| job.name.to_string()));
+    (!names.is_empty()).then(|| {
+        format!(
+            "jobs do not return, and these were defined after that version: {names}. If they write this data, first disable them or \
+             apply their earlier definitions"
+        )
+    })
 }
 
 fn named(names: impl Iterator<Item = String>) -> String {

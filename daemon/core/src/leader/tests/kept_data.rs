@@ -542,6 +542,19 @@ fn a_return_from_an_unreachable_node_warns_that_the_instance_may_still_run() {
 }
 
 #[test]
+fn a_return_names_the_jobs_that_may_be_newer_than_its_data() {
+    for (is_newer, disabled, is_named) in [(true, false, true), (false, false, false), (true, true, false)] {
+        let mut nodes = Nodes::database();
+        let at = if is_newer { nodes.sim.now } else { nodes.record().app.version };
+        let job = Box::new(Job { disabled, ..job("invoices", "@yearly", at) });
+        let put = Command::PutJob { job, next: None, remaining: None, based_on: None, ownership: None, pending: None, at };
+        nodes.sim.apply(put).result.unwrap();
+        nodes.deploy("v2", false);
+        assert_eq!(nodes.rollback().unwrap().1.concat().contains("version: invoices."), is_named, "{is_newer} {disabled}");
+    }
+}
+
+#[test]
 fn a_return_gives_up_the_standby_of_the_replaced_data_and_warns_of_that() {
     let mut nodes = Nodes::shop();
     nodes.end_migration();
