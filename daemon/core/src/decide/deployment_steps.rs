@@ -50,7 +50,7 @@ pub(crate) fn has_come_up(state: &ClusterState, id: &AppId, clock: Clock<'_>) ->
             is_deployed(state, &record.app, &|settling, instance| settling.has_come_up(instance, clock))
         }
         _ => has_all_instances(state, id, |app, settling, instance| {
-            settling.has_come_up(instance, clock) || is_never_replaced(app, instance)
+            settling.has_come_up(instance, clock) || (is_never_replaced(app, instance) && settling.had_passed_at_loss(instance))
         }),
     }
 }

@@ -103,14 +103,22 @@ impl Settling {
 
     /// The end of an instance's settling time; `None` if it has passed or the instance is not running.
     pub fn settling_until<'c>(self, instance: Instance<'_>, clock: impl Into<Clock<'c>>) -> Option<Timestamp> {
+        if instance.is_running() { self.end(instance, clock.into()) } else { None }
+    }
+
+    /// Whether the settling time of an instance had passed when its agent became unreachable.
+    pub(crate) fn had_passed_at_loss(self, instance: Instance<'_>) -> bool {
+        instance.unreachable_since().is_some_and(|at| self.end(instance, at.into()).is_none())
+    }
+
+    fn end(self, instance: Instance<'_>, clock: Clock<'_>) -> Option<Timestamp> {
         // An instance without this time is adopted or from before version 2, and has been running for long enough.
-        let since = instance.running_since().filter(|_| instance.is_running())?;
+        let since = instance.running_since()?;
         let ports = if instance.task().health.closed_ports.is_empty() { ClosedPorts::Ignored } else { self.ports };
         let time = if ports == ClosedPorts::Ignored { self.time } else { self.time.max(LISTENING) };
         if time == Millis(0) {
             return None;
         }
-        let clock = clock.into();
         // A system outlives the crash of a service, which would end another task. Traffic does not wait for this.
         let recovers =
             self.time > FIRST && matches!(instance.task().condition(), Some(Condition::Recovers(_) | Condition::Fails(_)));

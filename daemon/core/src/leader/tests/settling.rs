@@ -1,6 +1,8 @@
 //! Instances that have run for too short a time to count.
 
 use super::*;
+use crate::model::tasks::health::Health;
+use crate::model::volumes::volume::VolumeRequest;
 
 #[test]
 fn a_version_that_dies_young_replaces_nothing() {
@@ -105,6 +107,30 @@ fn a_deployment_ends_although_the_clock_reaches_the_start_of_an_instance_again()
     sim.cut.clear();
     sim.pass_with_decisions(2);
     assert!(sim.state.deployments.is_empty());
+}
+
+#[test]
+fn a_deployment_waits_for_an_instance_with_a_volume_that_was_lost_before_it_had_settled() {
+    for (is_settling, lost_after, waits) in [(false, 2_000, true), (true, 15_000, true), (false, 15_000, false)] {
+        let mut sim = Sim::new(&["b1"]);
+        let data = VolumeRequest { name: "data".into(), path: "data".into(), ..VolumeRequest::default() };
+        sim.put(|app| (app.instances, app.options.volumes) = (1, vec![data]));
+        sim.pass_with_decisions(2);
+        let program = Program::Shell("exec new".into());
+        sim.put(|app| (app.program, app.settling) = (program.clone(), Some(Millis(10_000))));
+        sim.pass_with_decisions(3);
+        let task = sim.state.tasks.values().find(|task| task.is_running() && task.spec.program == program).unwrap().clone();
+        sim.tell_health(&task, Health { is_settling, ..Health::default() });
+        sim.cut.insert(task.agent.clone());
+        sim.pass(lost_after);
+        sim.apply(Command::MarkAgentUnreachable { agent: task.agent, at: sim.now }).result.unwrap();
+        sim.pass_with_decisions(30);
+        assert_eq!(sim.state.deployments.len(), usize::from(waits), "{is_settling} {lost_after}");
+        sim.cut.clear();
+        sim.connect("b1");
+        sim.pass_with_decisions(2);
+        assert!(sim.state.deployments.is_empty(), "{is_settling} {lost_after}");
+    }
 }
 
 #[test]
