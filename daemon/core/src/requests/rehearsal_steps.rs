@@ -29,6 +29,8 @@ pub enum StartError {
     Obstacles(Vec<(AppId, String)>),
     /// A volume cannot be copied now.
     Volume(VolumeConflict),
+    /// The node with this name has a volume and is cordoned or drained, so no task could start with the copy.
+    Cordoned(String),
 }
 
 /// The command that starts a rehearsal of `commands`. `named`: the apps in the files.
@@ -68,6 +70,10 @@ pub fn start(
         return Err(StartError::Obstacles(obstacles));
     }
     volumes.values().try_for_each(|volume| state.check_copyable(volume)).map_err(StartError::Volume)?;
+    let is_cordoned = |volume: &&Volume| state.agents.get(&volume.agent).is_some_and(|agent| agent.cordon.is_some());
+    if let Some(volume) = volumes.values().copied().find(is_cordoned) {
+        return Err(StartError::Cordoned(volume.host.clone()));
+    }
     let version = |id: &AppId| state.apps.get(id).map(|record| record.app.version);
     let rehearsal = Rehearsal {
         group,

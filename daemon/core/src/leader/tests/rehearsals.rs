@@ -5,6 +5,7 @@ use crate::decide::transfers::{Need, need};
 use crate::model::apps::one_off::OneOffCommand;
 use crate::model::apps::rehearsal::{LEASE, Rehearsal, RehearsalChange, RehearsalStage};
 use crate::model::apps::rehearsal_path::group_of;
+use crate::model::cluster::agent::{Cordon, Drain};
 use crate::model::cluster::network::{ClusterNetwork, Egress, NodeNetwork, Scope};
 use crate::model::ids::GroupId;
 use crate::model::volumes::kept_data::KeepChange;
@@ -233,6 +234,18 @@ fn the_removal_of_the_copies_continues_the_steps_of_other_apps() {
     shop.sim.decide_and_apply();
     assert!(!shop.sim.state.apps.contains_key(copy.as_str()));
     assert_eq!(shop.sim.state.deployments_of(&AppId::parse("/shop/web").unwrap()).count(), 1);
+}
+
+#[test]
+fn no_rehearsal_starts_while_the_node_of_a_volume_takes_no_tasks() {
+    for (host, is_drained, is_rejected) in [("a1", true, true), ("a1", false, true), ("b1", true, false)] {
+        let mut shop = Shop::new();
+        shop.sim.connect("b1");
+        let at = shop.sim.now;
+        let cordon = Some(Box::new(Cordon { since: at, drain: is_drained.then_some(Drain { since: at, deadline: at }) }));
+        shop.sim.apply(Command::CordonAgent { agent: AgentId::new(host), cordon, at }).result.unwrap();
+        assert_eq!(shop.plan_start(&[]).err(), is_rejected.then(|| StartError::Cordoned(host.to_owned())), "{is_drained}");
+    }
 }
 
 #[test]

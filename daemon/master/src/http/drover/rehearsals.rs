@@ -123,7 +123,12 @@ fn plan_start(
             let problem = ProblemResponse::conflict("the data cannot be copied for a rehearsal now; nothing was changed");
             return Err(problem.because(conflict.to_string()).remedy("drover volumes list"));
         }
-        Ok(_) | Err(StartError::Volume(_)) => return Err(ProblemResponse::invalid(errors)),
+        Err(StartError::Cordoned(host)) if errors.is_empty() => {
+            let problem = ProblemResponse::conflict("the copies of a rehearsal could not start now; nothing was changed");
+            let because = format!("{host} has a volume that they need, and is cordoned or drained");
+            return Err(problem.because(because).remedy(format!("drover nodes resume {host}")));
+        }
+        Ok(_) | Err(StartError::Volume(_) | StartError::Cordoned(_)) => return Err(ProblemResponse::invalid(errors)),
         Err(StartError::NoApps) => {
             errors.push(invalid("/apps", "must have an app: a rehearsal runs no jobs".to_owned()));
             return Err(ProblemResponse::invalid(errors));
