@@ -39,8 +39,8 @@ pub(crate) struct MomentLimits {
 /// The result of a copy of one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Copied {
-    /// When the volumes had this data, by the leader's clock. `None` if an earlier call has made the directories: they are whole
-    /// too, and have one moment of that call.
+    /// The copy has all that was written before this time, by the leader's clock. `None` if an earlier call has made the directories:
+    /// they are whole too, and have one moment of that call.
     pub(crate) moment: Option<Timestamp>,
     /// The data that was sent to the other node. Within a node, what was written while the tasks were frozen.
     pub(crate) bytes_sent: u64,
@@ -93,6 +93,8 @@ impl Agents {
             return Ok(Copied { moment: Some(clock::now()), bytes_sent: 0 });
         };
         let volumes = ordered(copies)?;
+        // The report of the snapshot can be late by any time, so only the order is known to precede the freeze.
+        let ordered_at = clock::now();
         let (mut sides, _open) = if from.agent == to.agent {
             let (side, open) = self.order_alone(to, TransferOrder::Snapshot { volumes, max_freeze }).await?;
             (vec![side], Some(open))
@@ -100,7 +102,7 @@ impl Agents {
             let send = TransferOrder::SendRound { volumes: volumes.clone(), max_freeze, keep_snapshot };
             (self.connect((from, send), (to, TransferOrder::ReceiveRound { volumes })).await?.into(), None)
         };
-        let moment = follow(&mut sides, progress, true).await?.map(|_| clock::now());
+        let moment = follow(&mut sides, progress, true).await?.map(|_| ordered_at);
         follow(&mut sides, progress, false).await?;
         Ok(Copied { moment, bytes_sent: progress.borrow().bytes_sent })
     }

@@ -454,6 +454,10 @@ mod tests {
                 let at_target = async { if is_local { None } else { Some(target.obey("checksums").await.0) } };
                 let ((source, received), target) = tokio::join!(source.obey("blocks"), at_target);
                 assert_eq!(received, if is_local { "" } else { "checksums" });
+                let frozen_at = crate::clock::now();
+                while crate::clock::now() == frozen_at {
+                    tokio::task::yield_now().await;
+                }
                 if is_new {
                     source.send(TransferReport::Exporting { consistency: "frozen".into() }).await;
                 }
@@ -464,8 +468,11 @@ mod tests {
                     target.send(done(2)).await;
                 }
                 source.0.closed().await;
+                frozen_at
             };
-            let copied = tokio::join!(agents.copy_at_one_moment(&copies, limits, &progress), nodes).0.unwrap();
+            let (copied, frozen_at) = tokio::join!(agents.copy_at_one_moment(&copies, limits, &progress), nodes);
+            let copied = copied.unwrap();
+            assert!(copied.moment <= Some(frozen_at), "it has the time of the report");
             assert_eq!((copied.moment.is_some(), copied.bytes_sent), (is_new, if is_local { 1 } else { 2 }));
         }
     }
