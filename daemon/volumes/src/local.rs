@@ -36,7 +36,6 @@ pub fn copy_pass(volumes: &[PathBuf], copies: &[PathBuf], is_last: bool, progres
 /// There is no such state, the copies do not fit, or some of them were removed.
 pub fn copy_moment(source: &Source, copies: &[PathBuf], announce: &dyn Fn(Stage), progress: &Progress) -> Result<()> {
     let roots = source.open()?;
-    Partial::publish_remaining(copies)?;
     let Some(partials) = Partial::of_one_moment(copies)? else { return Ok(()) };
     // The passes of an earlier attempt did not sync what they have verified.
     partials.iter().try_for_each(forget_known)?;

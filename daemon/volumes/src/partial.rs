@@ -70,6 +70,7 @@ impl Partial {
 
     /// The same as [`Partial::of`] for volumes that must have the state of one moment. `None` if all exist.
     pub(crate) fn of_one_moment(volumes: &[PathBuf]) -> Result<Option<Vec<Self>>> {
+        Self::publish_remaining(volumes)?;
         let all = volumes.iter().filter_map(|volume| Self::of(volume).transpose());
         let all = all.map(|partial| partial.map(Self::with_reserve)).collect::<Result<Vec<_>>>()?;
         match all.len() {
@@ -80,8 +81,8 @@ impl Partial {
     }
 
     /// Gives the remaining volumes of one moment their names, if an earlier attempt was interrupted between its renames. It has synced all
-    /// trees before the first. Must precede [`Partial::of_one_moment`], which creates an empty tree where there is none.
-    pub(crate) fn publish_remaining(volumes: &[PathBuf]) -> Result<()> {
+    /// trees before the first. Must precede [`Partial::of`], which creates an empty tree where there is none.
+    fn publish_remaining(volumes: &[PathBuf]) -> Result<()> {
         let (named, remaining): (Vec<&PathBuf>, Vec<&PathBuf>) = volumes.iter().partition(|volume| volume.exists());
         if named.is_empty() {
             return Ok(());

@@ -96,7 +96,7 @@ pub fn send_round(
 /// Receives a round from [`send_round`]. The directories get their names when all are whole and on disk.
 ///
 /// # Errors
-/// The file system has no reflinks, the copies do not fit, only some of them exist, or the stream is closed. Another round into the
+/// The file system has no reflinks, the copies do not fit, some of them were removed, or the stream is closed. Another round into the
 /// same directories continues with what is there.
 pub fn receive_round(targets: &[RoundTarget], mut stream: &UnixStream, progress: &Progress) -> Result<()> {
     if read(stream)? != greeting(targets.len()) {

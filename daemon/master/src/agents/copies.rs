@@ -82,7 +82,7 @@ impl Agents {
     /// A copy on another node is a *round*: it needs reflinks on both nodes, and runs with a low weight.
     ///
     /// After an interruption, the call can be repeated with the same list, and continues. After [`TransferError::Failed`], use new
-    /// directories: a power failure may have left only some with their names. An empty list succeeds.
+    /// directories. An empty list succeeds.
     pub(crate) async fn copy_at_one_moment(
         self: &Arc<Self>,
         copies: &[VolumeCopy],

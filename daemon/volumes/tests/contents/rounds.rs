@@ -168,6 +168,19 @@ fn a_round_compares_the_blocks_if_its_base_is_not_what_the_source_has_kept() {
 }
 
 #[test]
+fn a_round_is_completed_after_a_power_failure_between_its_renames() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = |name: &str| directory.path().join(name);
+    shell(directory.path(), "mkdir -p data--1 log--1.partial/data; echo 1 >log--1.partial/data/row");
+    let targets = ["data--1", "log--1"].map(|name| RoundTarget { directory: at(name), base: None });
+    let (mut sender, receiver) = UnixStream::pair().unwrap();
+    sender.write_all(&[*b"drvround", 2_u64.to_le_bytes()].concat()).unwrap();
+    assert_eq!(receive_round(&targets, &receiver, &Progress::default()), Ok(()));
+    assert_eq!(fs::read_to_string(at("log--1/row")).unwrap(), "1\n");
+    assert!(!at("log--1.partial").exists());
+}
+
+#[test]
 #[ignore = "needs root"]
 fn a_round_that_is_interrupted_or_comes_too_late_changes_nothing() {
     let nodes = Nodes::new(XFS, XFS, "rw");
