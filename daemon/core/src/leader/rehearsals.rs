@@ -137,10 +137,7 @@ fn removals(state: &ClusterState, group: &GroupId, at: Timestamp, new_id: &mut d
     if !edits.is_empty() {
         let deployment = DeploymentId::new(new_id());
         let request = change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now: at };
-        let Ok(mut plan) = preparations::plan(state, request) else { return Vec::new() };
-        // A client may have changed copies and other apps in one request.
-        plan.take_over_steps(state, |app| !group.contains(app));
-        return vec![plan.command()];
+        return preparations::plan(state, request).iter().map(change::Plan::command).collect_vec();
     }
     if !state.has_rest_of_rehearsal(group) {
         let change = Box::new(RehearsalChange::ClearRehearsal { group: group.clone() });

@@ -219,21 +219,21 @@ fn a_change_of_the_root_group_leaves_out_the_copies() {
 }
 
 #[test]
-fn the_removal_of_the_copies_continues_the_steps_of_other_apps() {
-    let (mut shop, copy) = (Shop::rehearsing(), format!("{GROUP}/shop/db"));
-    let scale = |path: &str, instances: u32| {
-        let app = App { instances, ..shop.sim.state.apps[path].app.clone() };
-        (app.id.clone(), Edit::Put(Box::new(app)))
-    };
-    let (edits, deployment) = (BTreeMap::from([scale(&copy, 0), scale("/shop/web", 3)]), DeploymentId::new("both"));
-    let request = change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now: shop.sim.now };
-    let command = change::plan(&shop.sim.state, request).unwrap().command();
-    shop.sim.apply(command).result.unwrap();
-    shop.end();
-    shop.sim.new_leader();
-    shop.sim.decide_and_apply();
-    assert!(!shop.sim.state.apps.contains_key(copy.as_str()));
-    assert_eq!(shop.sim.state.deployments_of(&AppId::parse("/shop/web").unwrap()).count(), 1);
+fn no_deployment_has_both_copies_and_other_apps() {
+    let (db, web) = (format!("{GROUP}/shop/db"), format!("{GROUP}/shop/web"));
+    for (paths, is_accepted) in
+        [([db.as_str(), web.as_str()], true), (["/shop/db", "/shop/web"], true), ([db.as_str(), "/shop/web"], false)]
+    {
+        let mut shop = Shop::rehearsing();
+        let stop = |path: &str| {
+            let app = App { instances: 0, ..shop.sim.state.apps[path].app.clone() };
+            (app.id.clone(), Edit::Put(Box::new(app)))
+        };
+        let (edits, deployment) = (BTreeMap::from(paths.map(stop)), DeploymentId::new("both"));
+        let request = change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now: shop.sim.now };
+        let command = change::plan(&shop.sim.state, request).unwrap().command();
+        assert_eq!(shop.sim.apply(command).result.is_ok(), is_accepted, "{paths:?}");
+    }
 }
 
 #[test]

@@ -47,6 +47,7 @@ impl ClusterState {
     }
 
     /// Rejects a plain command that puts something into the group of a rehearsal that could reach production or the outside.
+    /// Also rejects one change of copies and of other apps, because the end of the rehearsal cancels the deployments of its copies.
     pub(in crate::state) fn check_seals(&self, command: &Command) -> Result<(), Rejection> {
         let is_unsealed = |app: &&App| {
             let Some(group) = rehearsal_of(app.id.as_str()) else { return false };
@@ -55,6 +56,10 @@ impl ClusterState {
         };
         let path = match command {
             _ if !self.has(Feature::Rehearsals) => None,
+            Command::ChangeApps { changes, .. } if !changes.iter().map(|it| rehearsal_of(it.id.as_str())).all_equal() => {
+                let why = "one request cannot change both the copies of a rehearsal and other apps; change them separately";
+                return Err(Rejection::LimitReached(why.to_owned()));
+            }
             Command::ChangeApps { changes, .. } => {
                 changes.iter().filter_map(|change| change.to.as_ref()).find(is_unsealed).map(|app| app.id.as_str())
             }
