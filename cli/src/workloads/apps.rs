@@ -198,7 +198,7 @@ Examples:
         more: Vec<String>,
         #[command(flatten)]
         data: with_data::DataArgs,
-        /// Cancel conflicting deployments
+        /// Cancel conflicting deployments. With --with-data: also return while tasks may still run on a node that is not up
         #[arg(long)]
         force: bool,
         #[command(flatten)]

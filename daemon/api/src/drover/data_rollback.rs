@@ -14,7 +14,7 @@ pub struct DataRollbackRequest {
     /// The `id` of the kept data. A client that has shown a dry run sends it, so that no newer copy takes its place.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<String>,
-    /// Also cancels a deployment that has other apps.
+    /// Also cancels a deployment that has other apps, and returns while tasks may still run on a node that is not up.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
     /// Only responds with what would happen.

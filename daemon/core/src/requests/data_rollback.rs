@@ -27,7 +27,7 @@ pub struct Request<'a> {
     pub version: Option<&'a str>,
     /// The set; `None`: the newest.
     pub set: Option<&'a str>,
-    /// Whether it may cancel a deployment that has other apps too.
+    /// Whether it may cancel a deployment that has other apps too, and need not stop the tasks on nodes that are not up.
     pub force: bool,
     /// The id of its deployment.
     pub deployment: DeploymentId,
@@ -59,6 +59,9 @@ pub enum Error {
     /// No task could start on the node of a copy.
     #[error("{0} has the copy and is cordoned, so no task could start")]
     Cordoned(String),
+    /// A task cannot be stopped, because its node is not up. Contains the sentence about it.
+    #[error("{0}")]
+    MayRun(String),
     /// A volume cannot be replaced now.
     #[error(transparent)]
     Volume(VolumeConflict),
@@ -89,11 +92,16 @@ pub fn plan<'a>(state: &'a ClusterState, record: &AppRecord, limits: Limits, req
     }
     let data = |version| KeepChange::ReturnData { app: id.clone(), version, set: set.kept.set.clone(), is_automatic: false };
     state.check_volume_change(&VolumeChange::Keep(data(record.app.version))).map_err(Error::Volume)?;
+    let unstoppable = unstoppable(state, id, &set);
+    if let Some(first) = unstoppable.first().filter(|_| !force) {
+        return Err(Error::MayRun(first.clone()));
+    }
 
     let restored = App { instances: record.app.instances, ..record.versions[&set.kept.version].clone() };
     let warnings = not_covered(state, &record.app, &set.copies)
         .into_iter()
         .chain(affected(state, id, &set))
+        .chain(unstoppable)
         .chain(newer_jobs(state, &set))
         .collect_vec();
     let force = force || state.deployments_of(id).all(|other| other.apps().into_iter().all(|app| app == id));
@@ -186,12 +194,6 @@ fn affected(state: &ClusterState, id: &AppId, set: &KeptSet<'_>) -> Vec<String> 
         if current.is_some_and(|volume| volume.agent != copy.agent) {
             warnings.push(format!("{name} returns to {}, which has the copy", copy.host));
         }
-        let mut tasks = current.into_iter().flat_map(|volume| state.tasks_of_volume(&volume.id));
-        if let Some(task) = tasks.find(|task| task.unreachable_since.is_some()) {
-            let host = &task.host;
-            warnings
-                .push(format!("{name} may still run on {host}: make sure that {host} is off, or that no client reaches it"));
-        }
         if current.is_some_and(|volume| state.whole_round_of(volume).is_some()) {
             warnings.push(format!("{name} has no standby until a new round has copied the returned data"));
         }
@@ -206,6 +208,19 @@ fn affected(state: &ClusterState, id: &AppId, set: &KeptSet<'_>) -> Vec<String> 
             .extend((!clients.is_empty()).then(|| format!("what {clients} wrote to {name} since the copy is replaced too")));
     }
     warnings
+}
+
+/// A sentence for each node that is not up, and has a task that the return must stop. An instance with a replaced volume would serve beside
+/// its successor, and one of the app could write the returned data with the newer program.
+fn unstoppable(state: &ClusterState, id: &AppId, set: &KeptSet<'_>) -> Vec<String> {
+    let replaced = set.copies.iter().filter_map(|copy| state.volume_of(&copy.owner, copy.instance, &copy.name));
+    let tasks = replaced.flat_map(|volume| state.tasks_of_volume(&volume.id)).chain(state.tasks_of_app(id));
+    let lost = tasks.filter(|task| state.agents.get(&task.agent).is_some_and(|agent| !agent.is_up()));
+    let sentences = lost.unique_by(|task| task.agent.as_str()).take(NAMED_MAX).map(|task| {
+        let (name, host) = (task.spec.workload.name(), &task.host);
+        format!("{name} may still run on {host}: make sure that {host} is off, or cut off from all clients and other nodes")
+    });
+    sentences.collect_vec()
 }
 
 /// The warning about the jobs that may write the data of a set with a newer program. Jobs have no history to return to, and no

@@ -187,9 +187,13 @@ impl Nodes {
     }
 
     fn rollback(&self) -> Result<(Command, Vec<String>), data_rollback::Error> {
+        self.rollback_with(false)
+    }
+
+    fn rollback_with(&self, force: bool) -> Result<(Command, Vec<String>), data_rollback::Error> {
         let limits = change::Limits { apps: 9, instances: 9, instances_total: 9, kill_grace: Millis(DAY) };
         let (deployment, now) = (DeploymentId::new(format!("r{}", self.sim.entry)), self.sim.now);
-        let request = data_rollback::Request { version: None, set: None, force: false, deployment, now };
+        let request = data_rollback::Request { version: None, set: None, force, deployment, now };
         data_rollback::plan(&self.sim.state, self.record(), limits, request).map(|plan| (plan.command, plan.warnings))
     }
 
@@ -529,16 +533,35 @@ fn attempts_at_a_migration_do_not_displace_the_data_from_before_the_first() {
 }
 
 #[test]
-fn a_return_from_an_unreachable_node_warns_that_the_instance_may_still_run() {
-    let mut nodes = Nodes::database();
-    nodes.deploy("v2", false);
-    nodes.pass(10);
-    nodes.start_move();
-    nodes.pass(10);
-    assert_eq!(nodes.rollback().unwrap().1, ["/web returns to b1, which has the copy"]);
-    let (agent, at) = (nodes.volume().agent, nodes.sim.now);
-    nodes.sim.apply(Command::MarkAgentUnreachable { agent, at }).result.unwrap();
-    assert!(nodes.rollback().unwrap().1[1].starts_with("/web may still run on a1"));
+fn a_return_needs_force_while_a_task_that_it_must_stop_is_on_a_node_that_is_not_up() {
+    let moved: fn() -> Nodes = || {
+        let mut nodes = Nodes::database();
+        nodes.deploy("v2", false);
+        nodes.pass(10);
+        nodes.start_move();
+        nodes.pass(10);
+        assert_eq!(nodes.rollback().unwrap().1, ["/web returns to b1, which has the copy"]);
+        nodes
+    };
+    let beside_database: fn() -> Nodes = || {
+        let mut nodes = Nodes::shop();
+        nodes.sim.connect("a1");
+        nodes.end_migration();
+        assert!(nodes.sim.hosts().contains(&"a1") && nodes.rollback().is_ok());
+        nodes
+    };
+    for (make, is_absent) in [(moved, false), (moved, true), (beside_database, false), (beside_database, true)] {
+        let mut nodes = make();
+        let (agent, at) = (AgentId::new("a1"), nodes.sim.now);
+        let loss = match is_absent {
+            true => Command::MarkAgentAbsent { agent, absence: Some(Millis(DAY)), at },
+            false => Command::MarkAgentUnreachable { agent, at },
+        };
+        nodes.sim.apply(loss).result.unwrap();
+        let Err(data_rollback::Error::MayRun(why)) = nodes.rollback() else { panic!("it is not rejected: {is_absent}") };
+        assert!(why.starts_with("/web may still run on a1"), "{why}");
+        assert!(nodes.rollback_with(true).unwrap().1.contains(&why));
+    }
 }
 
 #[test]

@@ -78,6 +78,7 @@ fn problem(id: &AppId, error: Error) -> ProblemResponse {
             unchanged.because(format!("it only has the data {kept}"))
         }
         Error::Cordoned(ref host) => unchanged.because(error.to_string()).remedy(format!("drover nodes resume {host}")),
+        Error::MayRun(why) => unchanged.because(why).remedy("wait until that node is up, or repeat the command with --force"),
         Error::Volume(conflict) => unchanged.because(conflict.to_string()).remedy("drover volumes list"),
         Error::Apps(ChangeError::Locked(deployments)) => unchanged
             .because(format!("the deployment {} is at work there", deployments.iter().join(", ")))
