@@ -1,4 +1,4 @@
-//! A rehearsal performs a change of apps on [sealed copies](super::sealed_copy) of the running apps, with copies of their volumes. It has
+//! A rehearsal performs a change of apps on sealed copies of the running apps, with copies of their volumes. It has
 //! [a group of its own](super::rehearsal_path). Its client deploys the copies, and writes the report. The leader copies the volumes, as it
 //! does [for a rollout](crate::model::volumes::kept_data), and removes everything at the end.
 //!
