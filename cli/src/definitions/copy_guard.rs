@@ -22,7 +22,7 @@ pub(crate) fn check(documents: &Documents, plan: &Plan, force: bool) -> Result<(
 }
 
 fn losses(copy: &Varying, changes: &[PlannedChange]) -> Vec<String> {
-    let Varying { names, used, grouped, naming, overridden, variables, .. } = copy;
+    let Varying { names, used, grouped, naming, overridden, .. } = copy;
     let varying = || changes.iter().filter_map(|change| Some((change, names.get(&change.name)?)));
     let has_own = varying().any(|(change, _)| copy.is_own(&change.name));
     let mut telling = varying().filter(|(change, _)| !has_own || copy.is_own(&change.name)).peekable();
@@ -51,9 +51,7 @@ fn losses(copy: &Varying, changes: &[PlannedChange]) -> Vec<String> {
             (ChangeKind::Update, None) if grouped.contains(name) && naming.len() == 1 => None,
             (ChangeKind::Update, _) if is_new_copy => Some(format!("{name} exists, and would be changed for a new copy")),
             (ChangeKind::Update, _) => {
-                // The copies that differ in these variables share it.
-                let lacked =
-                    || naming.iter().filter(|(variable, _)| !variables.get(name).is_some_and(|own| own.contains(*variable)));
+                let lacked = || naming.iter().filter(|(variable, _)| copy.is_shared_across(name, variable));
                 let own = used.get(name)?;
                 let mut used = lacked().filter(|(variable, _)| own.contains(*variable)).peekable();
                 let (variable, value) = match used.peek() {
@@ -134,7 +132,7 @@ mod tests {
             json!({"kind": if name.starts_with('/') { "app" } else { "job" }, "name": name, "change": change, "fields": fields, "effect": []})
         };
         let changes: Vec<PlannedChange> = serde_json::from_value(Value::from_iter(changes.iter().map(change))).unwrap();
-        losses(&Varying { overridden: [overridden.to_owned()].into(), ..varying }, &changes).len()
+        losses(&Varying { overridden: overridden.split(' ').map(str::to_owned).collect(), ..varying }, &changes).len()
     }
 
     #[test]
@@ -149,6 +147,16 @@ mod tests {
             ("branch", "none", "update", 0),
         ] {
             assert_eq!(losses_of(text, overridden, &[("/a/db", db), ("/a/web-main", web)]), count, "{overridden} {db} {web}");
+        }
+    }
+
+    #[test]
+    fn names_with_separate_variables_are_only_shared_if_one_keeps_its_default() {
+        let text = r#"vars = { env = "shop", job = "report" }
+            apps = [{ id = "/${var.env}/web" }]
+            jobs = [{ name = "${var.job}" }]"#;
+        for (overridden, count) in [("", 0), ("env job", 0), ("env", 1), ("job", 1)] {
+            assert_eq!(losses_of(text, overridden, &[("/shop/web", "update"), ("report", "update")]), count, "{overridden}");
         }
     }
 

@@ -34,6 +34,14 @@ impl Varying {
     pub(crate) fn is_own(&self, name: &str) -> bool {
         self.naming.keys().all(|variable| self.variables.get(name).is_some_and(|own| own.contains(variable)))
     }
+
+    /// Whether the copies that differ in `variable` share a definition. They do if another name has that variable in addition to those
+    /// of this name. Variables that no name combines should change together, so they also do if only that variable has changed.
+    pub(crate) fn is_shared_across(&self, name: &str, variable: &str) -> bool {
+        let Some(own) = self.variables.get(name) else { return true };
+        let is_combined = self.variables.values().any(|other| other.contains(variable) && other.is_superset(own));
+        !own.contains(variable) && (is_combined || (self.overridden.contains(variable) && self.overridden.is_disjoint(own)))
+    }
 }
 
 /// The form of an id or a name, without outer slashes.
