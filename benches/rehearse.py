@@ -10,7 +10,7 @@ from typing import Any
 
 import cluster
 from images import ratio, seconds_of
-from lab import host, programs, roots
+from lab import host, programs
 from report import Ratio, Report, Table, beside, number, spread
 from volumes import DATA, VOLUMES
 
@@ -21,7 +21,8 @@ ROUNDS = 3
 SIZE = {"megabytes": 2048}
 # The tables and indexes of pgbench have about this size for each unit of its scale.
 MEGABYTES_PER_SCALE = 15
-PACKAGES = tuple(roots.DATABASES)
+# initdb looks up the name of its dynamic user.
+PACKAGES = ("postgresql", "libnss-systemd")
 BIN = "/usr/lib/postgresql/*/bin"
 SECOND, SECOND_PORT = "/srv/second", 5440
 POSTGRES = f"""

@@ -14,7 +14,7 @@ from typing import Any
 
 import cluster
 from images import ratio, seconds_of
-from lab import host, programs, roots
+from lab import host, programs
 from report import Ratio, Report, Table, beside, number, spread
 from volumes import DATA, LARGE_FILES, VOLUMES, allow_ssh, fill, place
 
@@ -24,7 +24,8 @@ SIZE = {"megabytes": 2048}
 EVERY_SECONDS = 60
 PAGE_BYTES = 8192
 SCALE, CLIENTS = 20, 4
-PACKAGES = ("openssh-server", "rsync", *roots.DATABASES)
+# initdb looks up the name of its dynamic user.
+PACKAGES = ("openssh-server", "rsync", "postgresql", "libnss-systemd")
 PORTS = {"with": 5441, "without": 5442}
 POSTGRES = """
 bin=$(echo /usr/lib/postgresql/*/bin)
