@@ -1,7 +1,7 @@
 """Measures the list of tasks in Debian's Chromium: the duration of each frame while scrolling, and the size of the heap.
 
-Prints `{"scroll": SCROLL, "fling": SCROLL, "jumps": SCROLL, "heap": bytes}`, and then `{"heap": bytes}` for each line of input. `scroll`
-moves at the speed of a turning mouse wheel, `fling` as fast as a strong swipe on a trackpad, and `jumps` through the whole list in the same
+Prints `{"scroll": SCROLL, "jumps": SCROLL, "heap": bytes}`, and then `{"heap": bytes}` for each line of input. `scroll`
+moves at the speed of a turning mouse wheel, and `jumps` through the whole list in the same
 number of frames. A SCROLL is `{"frames": [milliseconds, …], "step": pixels per frame, "main": CPU milliseconds of the main thread per frame}`.
 `page.py` runs it with the Python interpreter that has playwright."""
 
@@ -11,9 +11,8 @@ import sys
 from playwright.sync_api import sync_playwright
 
 FRAMES = 600
-# Pixels per frame. With 60 frames per second, these are 1800 pixels per second (two screens) and 7200.
+# Pixels per frame. With 60 frames per second, these are 1800 pixels per second (two screens).
 SCROLL_STEP = 30
-FLING = 120
 # Without these options, each frame would take at least the refresh interval of a display.
 ARGUMENTS = ["--no-sandbox", "--disable-frame-rate-limit", "--disable-gpu-vsync"]
 
@@ -54,9 +53,9 @@ def main(address: str) -> None:
             session.send("HeapProfiler.collectGarbage")
             return session.send("Runtime.getHeapUsage")["usedSize"]
 
-        slow, fling = scroll(SCROLL_STEP), scroll(FLING)
+        slow = scroll(SCROLL_STEP)
         jumps = scroll(page.evaluate("document.documentElement.scrollHeight - innerHeight") / FRAMES)
-        print(json.dumps({"scroll": slow, "fling": fling, "jumps": jumps, "heap": heap()}), flush=True)
+        print(json.dumps({"scroll": slow, "jumps": jumps, "heap": heap()}), flush=True)
         for _ in sys.stdin:
             print(json.dumps({"heap": heap()}), flush=True)
         browser.close()

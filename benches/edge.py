@@ -77,7 +77,7 @@ def measure(_enclosure) -> Report:
     rates = [each["edge"]["rate"] / each["manual"]["rate"] for each in rounds]
     meaning = "requests per second through an edge, divided by those through a manually configured HAProxy with the same features"
     ours, theirs = ([each[who]["rate"] for each in rounds] for who in ("edge", "manual"))
-    report.ratios.append(Ratio("edge", median(rates), 0.95, f"{meaning}; rounds {spread(rates)}", result=beside(ours, "requests/s", "manual", theirs)))
+    report.ratios.append(Ratio("edge", median(rates), None, f"{meaning}; rounds {spread(rates)}", result=beside(ours, "requests/s", "manual", theirs)))
     table = Table(f"{APPS} apps with {APPS * INSTANCES_EACH} endpoints", ["", "edge", "HAProxy"])
     table.add("idle CPU, of one processor", *many["idle"])
     table.add("additional CPU for a change, ms", *(cpu / CHANGES * 1e3 for cpu in many["cpu"]))

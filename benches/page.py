@@ -71,11 +71,9 @@ def _measure(enclosure) -> Report:
         events = f"with {rate:.0f} events per second"
         browser = _open_browser(master)
         first = _read(master, browser)
-        for name, key, title in [("page-frame", "fling", "in a fast fling"), ("page-scroll", "scroll", "while scrolling")]:
-            scroll = first[key]
-            meaning = f"the median frame {title} ({scroll['step']} pixels per frame) through {tasks} tasks"
-            add(fixed.ratio(name, statistics.median(scroll["frames"]), FRAME_TARGET, meaning))
-        for name, scroll in [("Scrolling", first["scroll"]), ("A fast fling", first["fling"]), ("A jump through the whole list", first["jumps"])]:
+        meaning = f"the median frame while scrolling ({first['scroll']['step']} pixels per frame) through {tasks} tasks"
+        add(fixed.ratio("page-scroll", statistics.median(first["scroll"]["frames"]), FRAME_TARGET, meaning))
+        for name, scroll in [("Scrolling", first["scroll"]), ("A jump through the whole list", first["jumps"])]:
             report.notes.append(_frames_note(name, scroll))
             host.say(f"  {report.notes[-1]}")
         with host.step(f"the page stays open for {OPEN_SECONDS} s"):

@@ -118,7 +118,8 @@ def measure(enclosure: Enclosure) -> Report:
     report.ratios.append(Ratio("released-memory", memory[0] / memory[1], TARGET, meaning, result=beside(memory[1:], "MiB", RELEASE, memory[:1])))
     table = Table(f"Milliseconds for the decisions of `decide` with {AGENTS} agents", ["what", RELEASE, "HEAD", "speed"])
     speeds = []
-    for name in times[0][0]:
+    # The release has decisions that HEAD does not measure.
+    for name in times[0][1]:
         ratios = [before[name] / after[name] for before, after in times]
         table.add(name, *(spread([pair[side][name] for pair in times]) for side in (0, 1)), spread(ratios))
         speeds.append(statistics.median(ratios))

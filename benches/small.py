@@ -14,7 +14,7 @@ SIZES: dict[str, dict[str, Any]] = {
     "starts": {"CASES": [(0, 4, 2), (2, 4, 1)]},
     "images": {"START_ROUNDS": 2, "PULL_ROUNDS": 1, "APPS": 3},
     "systems": {"ROUNDS": 1, "CLOSURE": (1, 60, 100)},
-    "volumes": {"MOVE_ROUNDS": 1, "START_ROUNDS": 1, "SIZE": {"megabytes": 16}},
+    "volumes": {"MOVE_ROUNDS": 1, "SIZE": {"megabytes": 16}},
     "backups": {"ROUNDS": 1, "LATER_ROUNDS": 1, "SIZE": {"megabytes": 20}},
     "standby": {"ROUNDS": 1, "SIZE": {"megabytes": 16}, "EVERY_SECONDS": 8, "SCALE": 1},
     "rehearse": {"ROUNDS": 1, "SIZE": {"megabytes": 30}},

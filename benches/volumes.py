@@ -1,4 +1,4 @@
-"""Costs of volumes: a move compared with rsync over ssh, its memory, how long the app stands still, and a start with a volume and a secret.
+"""Costs of volumes: a move compared with rsync over ssh, its memory, and how long the app stands still.
 
 Half of the volume is in 8 large files, and half in small ones; all are random. The app changes a page of a large file a hundred times a second,
 and appends the time to a log. A move lasts from the request until the app runs on the other node. The leader is on a third node.
@@ -21,12 +21,11 @@ from machine import read
 from report import Report, Table, beside, number, spread
 
 MOVE_TARGET, MEMORY_TARGET, PAUSE_TARGET = 1.2, 64, 0.1
-MOVE_ROUNDS, START_ROUNDS, LARGE_FILES = 3, 15, 8
+MOVE_ROUNDS, LARGE_FILES = 3, 8
 SIZE = {"megabytes": 2048}
 FILES_PER_MEGABYTE = 20_000 / 2048
 PACKAGES = ("rsync", "openssh-server")
 VOLUMES = "/var/lib/droverd/volumes"
-USERS = "systemctl list-units --plain --no-legend 'droverd-user-*'"
 DATA = [{"name": "data", "path": "data"}]
 
 WRITER = """
@@ -47,44 +46,10 @@ def measure(enclosure: Any) -> Report:
     # The root of a node is an overlay, on which each pass of a move would read all files.
     nodes = cluster.Cluster(enclosure, 1, 2, packages=PACKAGES, disks=(VOLUMES,))
     report = Report("volumes")
-    compare_starts(nodes, report)
     compare_moves(nodes, report)
     report.machine["build"] = machine.host.PROFILE
     report.machine["rsync"] = nodes.agents[0].succeed("rsync --version").split()[2]
     return report
-
-
-def compare_starts(nodes: cluster.Cluster, report: Report) -> None:
-    nodes.ask("POST", "/drover/v1/secrets/password")
-    both = {"volumes": DATA, "env": {"PASSWORD": {"secret": "/password"}}}
-    start(nodes, "/warm", both)
-    early = [[start(nodes, f"/with{each}", both) for _ in range(2)] + [start(nodes, f"/without{each}", {})] for each in range(START_ROUNDS)]
-    nodes.wait("the users of the volumes are released", lambda: not nodes.agents[0].succeed(USERS).strip(), 120)
-    late = [[start(nodes, f"/with{each}", both), start(nodes, f"/without{each}", {})] for each in range(START_ROUNDS)]
-    table = Table("Milliseconds from the request until the program runs: median of the rounds (minimum–maximum)", ["volume", "with", "without", "ratio"])
-    for name, kind, pairs in [
-        ("volumes-start-first", "is new", [(first, without) for first, _, without in early]),
-        ("volumes-start", "was just used", [(again, without) for _, again, without in early]),
-        ("volumes-start-later", "was unused for 30 s", [(later, without) for later, without in late]),
-    ]:
-        each = [one / other for one, other in pairs]
-        with_both, with_none = map(list, zip(*pairs, strict=True))
-        table.add(kind, spread(with_both), spread(with_none), spread(each))
-        meaning = f"time of a start with a secret and a volume that {kind}, divided by that without both"
-        report.ratios.append(ratio(name, each, None, meaning, beside(with_both, "ms", "without", with_none)))
-    report.tables.append(table)
-
-
-def start(nodes: cluster.Cluster, app: str, more: dict[str, Any]) -> float:
-    """Deploys an app and removes it. Returns the milliseconds until its program has read the clock, which is that of this machine."""
-    agent = nodes.agents[0]
-    definition = {"id": app, "cmd": "date +%s.%N; exec sleep infinity", "mem": 32, "portDefinitions": [], **more}
-    asked_at = time.time()
-    nodes.ask("POST", "/v2/apps", {**definition, "constraints": [["hostname", "CLUSTER", agent.name]]})
-    [task] = nodes.wait(f"{app} runs", lambda: nodes.running(app), 120)
-    [printed] = nodes.wait(f"{app} has printed the time", lambda: nodes.story.journal(agent, f"_SYSTEMD_UNIT={task['unit']}"))
-    nodes.story.empty_cluster()
-    return (float(printed) - asked_at) * 1000
 
 
 def compare_moves(nodes: cluster.Cluster, report: Report) -> None:

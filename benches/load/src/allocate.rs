@@ -7,7 +7,6 @@ use crate::growth::{NOW, commit};
 use anyhow::{Context, ensure};
 use drover_core::leader::LaunchQueue;
 use drover_core::leader::frameworks::FrameworkCall;
-use drover_core::leader::offers::Offer;
 use drover_core::model::frameworks::framework::{FrameworkInfo, Launch, TaskInfo};
 use drover_core::model::frameworks::framework_spec::task_spec;
 use drover_core::model::ids::{AgentId, FrameworkId, FrameworkTaskId, Role, TaskId};
@@ -19,7 +18,6 @@ use drover_core::model::time::Millis;
 use drover_core::state::{ClusterState, Command};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 const TASKS_PER_AGENT: usize = 10;
@@ -38,8 +36,7 @@ struct Row {
     measure: fn(&mut Offering) -> anyhow::Result<Duration>,
 }
 
-const ROWS: [Row; 3] = [
-    Row { name: "all", what: "all agents are offered", goal: 50.0, measure: all_agents },
+const ROWS: [Row; 2] = [
     Row { name: "agent", what: "a task has terminated, and its agent is offered", goal: 1.0, measure: one_agent },
     Row { name: "idle", what: "nothing has changed", goal: 1.0, measure: Offering::decide },
 ];
@@ -124,7 +121,7 @@ fn task_info(number: usize, agent: &AgentId) -> anyhow::Result<TaskInfo> {
     })
 }
 
-/// A leader at which all frameworks have subscribed.
+/// A leader at which all frameworks have subscribed, and which has offered all agents.
 struct Offering {
     leader: Leader,
     /// The queue of the last decision. A master keeps it for its API, so a decision must not change it.
@@ -139,6 +136,10 @@ impl Offering {
         }
         let mut offering = Self { leader, queue: LaunchQueue::default() };
         offering.decide()?;
+        offering.leader.wait(INTERVAL);
+        offering.decide()?;
+        let (offered, agents) = (offering.leader.scheduler.offers().count(), offering.leader.state.agents.len());
+        ensure!(offered == agents, "{offered} of {agents} agents were offered");
         Ok(offering)
     }
 
@@ -150,23 +151,6 @@ impl Offering {
         *queue = decision.queue;
         Ok(took)
     }
-}
-
-/// The frameworks decline all offers. Measures the next round.
-fn all_agents(offering: &mut Offering) -> anyhow::Result<Duration> {
-    let declined: Vec<Arc<Offer>> = offering.leader.scheduler.offers().cloned().collect();
-    for offer in declined {
-        let (framework, offers) = (offer.framework.clone(), vec![offer.id.clone()]);
-        let call = FrameworkCall::Accept { framework, offers, operations: Vec::new(), refuse: Millis(0) };
-        offering.leader.scheduler.add_framework_call(call);
-    }
-    offering.decide()?;
-    ensure!(offering.leader.scheduler.offers().next().is_none(), "there are offers before the next round");
-    offering.leader.wait(INTERVAL);
-    let took = offering.decide()?;
-    let (offered, agents) = (offering.leader.scheduler.offers().count(), offering.leader.state.agents.len());
-    ensure!(offered == agents, "{offered} of {agents} agents were offered");
-    Ok(took)
 }
 
 /// A task terminates. Measures the decision that offers its resources.

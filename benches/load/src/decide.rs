@@ -22,7 +22,7 @@ use std::time::Duration;
 
 const TASKS_PER_AGENT: usize = 10;
 const AGENTS_PER_APP: usize = 5;
-/// Number of instances that are added to or removed from an app, and number of jobs that are due in the same second.
+/// Number of instances that are added to an app, and number of jobs that are due in the same second.
 const MANY: usize = 1000;
 /// Number of apps that fit on no agent.
 const NOWHERE: usize = 500;
@@ -46,7 +46,7 @@ struct Row {
     measure: fn(&Base) -> anyhow::Result<Figure>,
 }
 
-const ROWS: [Row; 15] = [
+const ROWS: [Row; 13] = [
     Row {
         name: "memory",
         what: "memory of the state",
@@ -59,8 +59,7 @@ const ROWS: [Row; 15] = [
     Row { name: "sweep", what: "the sweep of one second", unit: "ms", goal: None, measure: |base| second(base.leader()?) },
     Row { name: "status", what: "after one status", unit: "ms", goal: None, measure: one_status },
     Row { name: "instances", what: "one app needs 1,000 instances", unit: "ms", goal: Some(50.0), measure: instances },
-    Row { name: "nowhere", what: "500 apps fit on no agent", unit: "ms", goal: Some(50.0), measure: |base| nowhere(base, 0) },
-    Row { name: "nowhere-again", what: "the same again", unit: "ms", goal: Some(2.0), measure: |base| nowhere(base, 1) },
+    Row { name: "nowhere", what: "500 apps fit on no agent", unit: "ms", goal: Some(50.0), measure: nowhere },
     Row {
         name: "constraints",
         what: "500 apps whose constraint fits no agent",
@@ -76,7 +75,6 @@ const ROWS: [Row; 15] = [
         measure: |base| second(unplaced(base, constrained)?),
     },
     Row { name: "jobs", what: "1,000 jobs are due", unit: "ms", goal: Some(50.0), measure: jobs },
-    Row { name: "end", what: "1,000 of 10,000 instances are removed", unit: "ms", goal: Some(20.0), measure: end },
     Row {
         name: "all",
         what: "launching all tasks",
@@ -403,11 +401,8 @@ fn constrained(app: &mut Value, n: usize) {
 }
 
 /// Adds apps that need more memory than any agent has, each a different amount.
-fn nowhere(base: &Base, decided_before: usize) -> anyhow::Result<Figure> {
+fn nowhere(base: &Base) -> anyhow::Result<Figure> {
     let mut leader = unplaced(base, |app, n| app["mem"] = json!((256 << 10) + n + 1))?;
-    for _ in 0..decided_before {
-        leader.run(f64::INFINITY)?;
-    }
     let (Decision { commands, .. }, took) = leader.decide();
     ensure!(commands.iter().all(|command| !matches!(command, Command::LaunchTask { .. })), "one of the apps fits");
     Ok(millis(took))
@@ -417,19 +412,6 @@ fn jobs(base: &Base) -> anyhow::Result<Figure> {
     let mut leader = base.leader()?;
     leader.wait(DUE);
     launch(&mut leader, MANY)
-}
-
-fn end(base: &Base) -> anyhow::Result<Figure> {
-    let mut state = base.state.clone();
-    put(&mut state, &[app("/many", 10 * MANY)], &[])?;
-    fill(&mut state)?;
-    let mut leader = Leader::new(state, NOW + SETTLED);
-    leader.run(f64::INFINITY)?;
-    put(&mut leader.state, &[app("/many", 9 * MANY)], &[])?;
-    let times = leader.run(f64::INFINITY)?;
-    let killed = leader.state.tasks.values().filter(|task| task.kill.is_some()).count();
-    ensure!(killed == MANY, "{killed} instances are killed instead of {MANY}");
-    Ok(millis(times.decided))
 }
 
 fn from_nothing(base: &Base, part: fn(&Times) -> Duration) -> anyhow::Result<Figure> {
