@@ -236,8 +236,8 @@ export function Log({ query, follows = true, one, title, label = title ?? "Log",
   useLayoutEffect(() => {
     if (seen === null && view.current) view.current.scrollTop = view.current.scrollHeight;
   }, [last, filter, wanted]);
-  const scrolled = () => {
-    const { scrollTop, clientHeight, scrollHeight } = view.current;
+  // The browser reports a scroll with the next frame, by which time the log may have left the page, and `view` is empty.
+  const scrolled = (/** @type {any} */ { currentTarget: { scrollTop, clientHeight, scrollHeight } }) => {
     const isAtEnd = scrollHeight - scrollTop - clientHeight < 24;
     setSeen((before) => (isAtEnd ? null : before ?? last));
   };
