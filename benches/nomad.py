@@ -1,7 +1,8 @@
-"""drover beside Nomad on the same nodes: starts, stops, updates, drains, memory, registered jobs, failover, the loss of a node, and the idle cluster.
+"""drover beside Nomad on the same nodes: starts, stops, updates, drains, memory, registered jobs, failover, reboots, the loss of a node, and the idle cluster.
 
 Three nodes have a master and a server of Nomad, and three an agent and a client. One code measures both from outside: a task runs when its
-UDP packet arrives, and is stopped when its process has exited. `orchestrators.py` has what differs, and docs/internals/benchmarks.md the method.
+UDP packet arrives, and is stopped when its process has exited. For the last two parts, a seventh node joins and runs the HAProxy of each side.
+`orchestrators.py` has what differs, and docs/internals/benchmarks.md the method.
 """
 
 import http.client
@@ -14,7 +15,7 @@ import signal
 import socket
 import statistics
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
@@ -23,24 +24,29 @@ from typing import Any
 
 import cluster
 import orchestrators
-from lab import host
+from lab import host, programs
 from lab.lab import OWN_ADDRESS
 from machine import read
-from orchestrators import Drover, Nomad, Orchestrator, processes
+from orchestrators import STANDBY_SECONDS, Drover, Nomad, Orchestrator, processes
 from report import Ratio, Report, Table, beside, number, spread
+from visitors import Visit, Visitors, visit
 
 START_TARGET, REPLACEMENT_TARGET = 4, 3
-UPDATED, DRAINED = 20, 50
+UPDATED, DRAINED, REBOOTED = 20, 50, 6
+# Requests during the reboots, and for the stateful app.
+VISITS_PER_SECOND, RECORDS_PER_SECOND = 50, 10
 # An HTTP server whose start costs little. Each side sets one of the variables.
 SERVER = r"""systemd-socket-activate --listen=$PORT0$NOMAD_PORT_http --accept --inetd /bin/sed -n '/^\r$/{s|^|HTTP/1.0 200 OK\r\n|p;q}'"""
 TASKS, JOBS, CLIENTS, IDLE_SECONDS = 100, 1000, 32, 10
 # Each part has at least the first number of rounds, and up to the second while they fit into its seconds.
 ROUNDS = {"idle": (3, 3, 30), "one": (5, 15, 35), "many": (3, 5, 150), "loss": (3, 5, 110), "failover": (3, 7, 55), "jobs": (3, 5, 20)}
-ROUNDS |= {"update": (3, 5, 90), "drain": (3, 3, 150)}
+ROUNDS |= {"update": (3, 5, 90), "drain": (3, 3, 150), "reboots": (2, 2, 0), "stateful": (2, 2, 0)}
 # Seconds between two attempts to write during a failover.
 ATTEMPT_INTERVAL = 0.025
 # A start renews a node's heartbeat. This much later it has its average age: Nomad sends one every 10 to 20 s, and drover every 3 s.
 QUIET_SECONDS = 7.5
+# The stateful app writes until its standby has been renewed this often.
+COPIES = 4
 TIMEOUT = 180
 MIB = 1 << 20
 
@@ -49,7 +55,7 @@ MIB = 1 << 20
 class Row:
     name: str
     what: str
-    target: float = 1
+    target: float | None = 1
     is_rate: bool = False
     unit: str = "s"
 
@@ -65,18 +71,34 @@ def rows() -> list[Row]:
         Row("jobs", f"jobs that {CLIENTS} clients register", is_rate=True, unit="jobs/s"),
         Row("failover", "time from the kill of the leader until the next write"),
         Row("nodeloss", "time from a node's power failure until its task runs elsewhere"),
+        Row("stateful", "time from a node's power failure until its stateful app serves again, with or without its data", None),
         Row("idle-cpu", "share of one processor for the six idle daemons", unit="%"),
         Row("idle-memory", "resident memory of the six idle daemons", unit="MiB"),
     ]
 
 
+COUNTS = [
+    Row("reboot-failed", "requests that fail while three nodes reboot one after the other", 0, unit="requests"),
+    Row("stateful-lost", "acknowledged records that the stateful app has lost when it serves again", None, unit="records"),
+]
+
+
 def prepare() -> list[Any]:
     orchestrators.nomad_program()
+    programs.fetch("mkfs.xfs")
     return cluster.hold_roots()
 
 
 def measure(enclosure: Any) -> Report:
-    nodes = cluster.Cluster(enclosure, 3, 3)
+    spare: list[Any] = []
+
+    def equip(agents: list[Any]) -> None:
+        spare.append(agents.pop())
+        for agent in agents:
+            # A standby needs reflinks.
+            agent.give_disk("/var/lib/droverd/volumes", 1024, is_xfs=True)
+
+    nodes = cluster.Cluster(enclosure, 3, 4, equip=equip)
     both = Comparison(nodes, [Drover(nodes), Nomad(nodes)])
     both.warm_up()
     both.idle()
@@ -88,6 +110,9 @@ def measure(enclosure: Any) -> Report:
     both.lose_nodes()
     both.lose_leaders()
     both.register_jobs()
+    both.add_proxy(*spare)
+    both.reboot_nodes()
+    both.lose_data_nodes()
 
     table = Table("Median of the rounds (minimum–maximum); a ratio above 1 is in favour of drover", ["", "rounds", "drover", "Nomad", "ratio"])
     report = Report("nomad", tables=[table])
@@ -97,6 +122,14 @@ def measure(enclosure: Any) -> Report:
         table.add(f"{row.what}, {row.unit}", len(ratios), spread(ours), spread(theirs), spread(ratios))
         meaning = f"{row.what}; rounds {number(min(ratios))}–{number(max(ratios))}"
         report.ratios.append(Ratio(f"nomad-{row.name}", statistics.median(ratios), row.target, meaning, result=beside(ours, row.unit, "Nomad", theirs)))
+    counts = Table("Sum of the rounds", ["", "drover", "Nomad"])
+    report.tables.append(counts)
+    for row in COUNTS:
+        # They have no ratio, because either side may have 0.
+        sums = [[sum(both.results[name, side.name]) for name in (row.name, f"{row.name}-of")] for side in both.sides]
+        cells = [f"{number(count)} of {number(whole)} {row.unit}" for count, whole in sums]
+        counts.add(row.what, *cells)
+        report.ratios.append(Ratio(f"nomad-{row.name}", sums[0][0], row.target, f"{row.what}; sum of the rounds", True, "; Nomad: ".join(cells), row.unit))
     report.machine["systemd"] = nodes.agents[0].succeed("systemctl --version").split()[1]
     report.machine["cgroup controllers of the nodes"] = nodes.agents[0].succeed("cat /sys/fs/cgroup/cgroup.controllers").strip() or "none"
     report.machine["Nomad"] = orchestrators.NOMAD_VERSION
@@ -108,6 +141,8 @@ class Comparison:
 
     def __init__(self, nodes: cluster.Cluster, sides: list[Orchestrator]) -> None:
         self.nodes, self.sides = nodes, sides
+        # The agents that run apps.
+        self.workers = list(nodes.agents)
         self.results: dict[tuple[str, str], list[float]] = defaultdict(list)
         self._names = (f"bench-{each}" for each in itertools.count())
         # The time and the sender of each packet, by app.
@@ -189,11 +224,7 @@ class Comparison:
                 self._record("nodeloss", side, self._arrival(side, app, len(agents) + 1) - lost_at)
             for side, app in apps.items():
                 side.stop(side.leader(), app)
-            self.nodes.story.power_on(node)
-            node.connect()
-            for side in sides:
-                side.wait("the cluster is whole", side.is_whole)
-                side.wait("nothing is left of the tasks", side.clean_up)
+            self._power_on(node)
 
     def lose_leaders(self) -> None:
         for side in itertools.chain.from_iterable(self._rounds("failover")):
@@ -208,6 +239,125 @@ class Comparison:
                 clients = [pool.submit(register, side, leader, jobs[each::CLIENTS]) for each in range(CLIENTS)]
             self._record("jobs", side, JOBS / (max(client.result() for client in clients) - started_at))
             side.wait("the cluster is whole", side.is_whole)
+
+    def add_proxy(self, node: Any) -> None:
+        self.nodes.agents.append(node)
+        for side in self.sides:
+            side.add_proxy(node)
+
+    def reboot_nodes(self) -> None:
+        for side in itertools.chain.from_iterable(self._rounds("reboots")):
+            app = next(self._names)
+            side.publish(side.leader(), app, REBOOTED)
+            side.wait("the app is deployed", lambda: side.is_deployed(app))
+            with Visitors(self._proxy(side), "/", VISITS_PER_SECOND) as early:
+                used = self._serving_nodes(side, early)
+            if used != {node.address for node in self.workers}:
+                raise side.failure(f"only {used} have an instance")
+            with Visitors(self._proxy(side), "/", VISITS_PER_SECOND) as visitors:
+                for node in self.workers:
+                    self._reboot(side, node)
+                    self._serving_nodes(side, visitors)
+            reasons = Counter(each.text for each in visitors.visits if each.has_failed)
+            self._record("reboot-failed", side, reasons.total())
+            self._record("reboot-failed-of", side, len(visitors.visits))
+            slowest = max(each.done_at - each.sent_at for each in visitors.visits)
+            host.say(f"    the slowest request took {number(slowest)} s; failures: {dict(reasons) or 'none'}")
+            side.unpublish(side.leader(), app)
+            side.wait("nothing is left of the tasks", side.clean_up)
+
+    def lose_data_nodes(self) -> None:
+        """A power failure hits both, so they share each round."""
+        for sides, node in zip(self._rounds("stateful"), itertools.cycle(self.workers)):
+            apps = {side: self._publish_on(side, node) for side in sides}
+            records, copied = self._write_records(apps)
+            lost_at = time.monotonic()
+            node.block()
+            self.nodes.story.cut_power(node)
+            with ThreadPoolExecutor(len(sides)) as pool:
+                responses = list(pool.map(self._next_response, sides))
+            for side, response in zip(sides, responses, strict=True):
+                kept = response.text.split()
+                if kept != records[: len(kept)] or (side.copies_data and len(kept) < copied):
+                    raise side.failure(f"{len(records)} records were written and {copied} were copied, but the app has {kept}")
+                self._record("stateful", side, response.done_at - lost_at)
+                self._record("stateful-lost", side, len(records) - len(kept))
+                self._record("stateful-lost-of", side, len(records))
+                self._write(side, "last")
+                side.unpublish(side.leader(), apps[side])
+            self._power_on(node)
+
+    def _proxy(self, side: Orchestrator) -> tuple[str, int]:
+        return self.nodes.agents[-1].address, side.proxy_port
+
+    def _serving_nodes(self, side: Orchestrator, visitors: Visitors) -> set[str]:
+        """Waits until all instances have responded to new requests, and returns the addresses of their nodes."""
+        since = time.monotonic()
+
+        def instances() -> set[str]:
+            return {each.text for each in visitors.served(since)}
+
+        side.wait(f"{REBOOTED} instances respond", lambda: len(instances()) >= REBOOTED)
+        return {instance.split()[0] for instance in instances()}
+
+    def _reboot(self, side: Orchestrator, node: Any) -> None:
+        # Otherwise the other side could delay the shutdown, and give this side more time. The boot starts it again.
+        node.succeed(*(f"systemctl stop {other.agent_unit}" for other in self.sides if other is not side))
+        node.reboot()
+        node.connect()
+        for each in self.sides:
+            each.after_reboot(node)
+            each.wait("the cluster is whole", each.is_whole)
+
+    def _publish_on(self, side: Orchestrator, node: Any) -> str:
+        """Returns the name of a new stateful app that serves on this node, and may move to any other."""
+        app, leader, others = next(self._names), side.leader(), [each for each in self.workers if each is not node]
+        for other in others:
+            side.change_node(leader, other, "cordon")
+        side.publish(leader, app, 1, is_stateful=True)
+        side.wait(f"the app serves on {node.name}", lambda: visit(self._proxy(side), "GET", "/").text.startswith(f"{node.address} "))
+        side.wait("the app is deployed", lambda: side.is_deployed(app))
+        for other in others:
+            side.change_node(leader, other, "resume")
+        return app
+
+    def _write_records(self, apps: dict[Orchestrator, str]) -> tuple[list[str], int]:
+        """Writes the same records to each app, until a copy of its data has its average age. Returns the records, and the number of
+        them that the copy must have."""
+        records: list[str] = []
+        # The number of records when each copy was first seen. The next copy may have begun by then, but not the one after it.
+        copies: dict[str, int] = {}
+        [copying] = [side for side in apps if side.copies_data]
+        until = time.monotonic() + TIMEOUT
+        while (started_at := time.monotonic()) < until:
+            records.append(f"record-{len(records)}")
+            for side in apps:
+                self._write(side, records[-1])
+            if (copy := copying.copied_at(apps[copying])) and copy not in copies:
+                copies[copy] = len(records)
+                if len(copies) == COPIES:
+                    until = time.monotonic() + STANDBY_SECONDS / 2
+            time.sleep(max(0, started_at + 1 / RECORDS_PER_SECOND - time.monotonic()))
+        if len(copies) < COPIES:
+            raise copying.failure(f"only {len(copies)} copies of the data were made")
+        return records, list(copies.values())[-3]
+
+    def _write(self, side: Orchestrator, record: str) -> None:
+        response = visit(self._proxy(side), "POST", "/records", f"{record}\n")
+        if response.has_failed or response.text.split()[-1:] != [record]:
+            raise side.failure(f"the app has not stored {record}: {response.text}")
+
+    def _next_response(self, side: Orchestrator) -> Visit:
+        with Visitors(self._proxy(side), "/records", RECORDS_PER_SECOND) as visitors:
+            side.wait("the stateful app serves again", visitors.served, TIMEOUT)
+        return visitors.served()[0]
+
+    def _power_on(self, node: Any) -> None:
+        self.nodes.story.power_on(node)
+        node.connect()
+        for side in self.sides:
+            side.wait("the cluster is whole", side.is_whole)
+            side.wait("nothing is left of the tasks", side.clean_up)
 
     def _rounds(self, part: str) -> Iterator[list[Orchestrator]]:
         """The sides, in the order of each round."""

@@ -15,11 +15,16 @@ import cluster
 from failover import all_follow
 from lab import host
 from machine import read
+from visitors import ARGV, HOST
 
+# The shortest times that drover accepts for a standby.
+STANDBY_SECONDS, FAILOVER_SECONDS = 5, 30
+SECOND = 10**9
 NOMAD_VERSION = "1.11.3"
+NOMAD_SHUTDOWN_DELAY = 5 * SECOND
 NOMAD_DATA = "/var/lib/nomad"
 NOMAD_SPREAD = [{"Attribute": "${node.unique.id}", "Weight": 100}]
-# It restarts after the same time as drover's units.
+# It restarts after the same time as drover's units. At a stop, the tasks must outlive the signal until the client has drained its node.
 NOMAD_UNIT = """\
 [Unit]
 After=network.target
@@ -28,6 +33,9 @@ StartLimitIntervalSec=0
 ExecStart=/usr/local/bin/nomad agent -config /etc/nomad.hcl
 Restart=always
 RestartSec=2s
+KillMode=process
+KillSignal=SIGINT
+TimeoutStopSec=70s
 LimitNOFILE=65536
 TasksMax=infinity
 [Install]
@@ -59,8 +67,11 @@ server {{
 }}
 """
 NOMAD_CLIENT = """
+leave_on_interrupt = true
 client {{
   enabled = true
+  node_pool = "{pool}"
+  drain_on_shutdown {{ deadline = "50s" }}
   servers = {servers}
   network_interface = "host0"
   cpu_total_compute = 64000
@@ -75,6 +86,43 @@ plugin "raw_exec" {{
   config {{ enabled = true }}
 }}
 """
+# The checks, retries and timeouts are those of an edge. Nomad also lists instances that do not listen yet.
+NOMAD_HAPROXY = """
+global
+    maxconn 4096
+    stats socket /run/nomad-haproxy level admin expose-fd listeners
+defaults
+    mode http
+    option redispatch 1
+    retries 3
+    timeout connect 1s
+    timeout client 30s
+    timeout server 30s
+    timeout check 1s
+    default-server check inter 1s fall 2 rise 1
+frontend web
+    bind :%(port)d
+    default_backend app
+backend app
+    balance roundrobin
+    retry-on conn-failure empty-response
+    http-request disable-l7-retry unless { method GET HEAD OPTIONS }
+{{- range nomadService "%(app)s" }}
+    server {{ .AllocID }} {{ .Address }}:{{ .Port }}
+{{- end }}
+"""
+# HAProxy's own master process ignores a signal that arrives during a reload, and would keep an outdated list of instances.
+NOMAD_PROXY = """
+trap 'changed=yes' USR2
+trap 'kill $(cat local/pid); exit' INT
+start() { /usr/sbin/haproxy -D -f local/haproxy.cfg -p local/pid "$@" || exit; }
+start
+while sleep 0.05; do
+  [ "$changed" ] || continue
+  changed=
+  start -x /run/nomad-haproxy -sf $(cat local/pid)
+done
+"""
 
 
 class Orchestrator(ABC):
@@ -83,6 +131,8 @@ class Orchestrator(ABC):
     master_unit: str
     agent_unit: str
     jobs_path: str
+    proxy_port: int
+    copies_data: bool
 
     def __init__(self, nodes: cluster.Cluster) -> None:
         self.nodes = nodes
@@ -128,6 +178,26 @@ class Orchestrator(ABC):
     def job(self, name: str) -> dict[str, Any]:
         """The request to `jobs_path` for a disabled periodic job, which causes no scheduling."""
 
+    @abstractmethod
+    def add_proxy(self, node: Any) -> None:
+        """Adds a node that runs HAProxy and no app."""
+
+    @abstractmethod
+    def publish(self, leader: Any, app: str, count: int, is_stateful: bool = False) -> None:
+        """Requests the app of `visitors` behind the proxy. A stateful app has a directory for its data."""
+
+    @abstractmethod
+    def unpublish(self, leader: Any, app: str) -> None:
+        """Requests that all tasks of `publish` stop."""
+
+    @abstractmethod
+    def copied_at(self, app: str) -> str | None:
+        """Identifies the last complete copy that another node has of the data of an app."""
+
+    @abstractmethod
+    def after_reboot(self, node: Any) -> None:
+        """Does what an operator must do before the node gets tasks again."""
+
     def daemons(self) -> list[tuple[Any, str]]:
         return [(node, self.master_unit) for node in self.nodes.masters] + [(node, self.agent_unit) for node in self.nodes.agents]
 
@@ -155,6 +225,7 @@ class Orchestrator(ABC):
 
 class Drover(Orchestrator):
     name, port, master_unit, agent_unit, jobs_path = "drover", 7070, "droverd-master", "droverd-agent", "/v1/scheduler/iso8601"
+    proxy_port, copies_data = 80, True
 
     def leader(self) -> Any:
         name = self.wait("there is a leader", lambda: self.nodes.ask("GET", "/drover/v1/status").get("leader"))["name"]
@@ -191,9 +262,35 @@ class Drover(Orchestrator):
     def job(self, name: str) -> dict[str, Any]:
         return cluster.disabled_job(name)
 
+    def add_proxy(self, node: Any) -> None:
+        story = self.nodes.story
+        story.write_file(node, "/etc/drover/drover.toml", f"{story.config_of(node)}[agent.limits]\ntasks = 0\n")
+        story.join(node, "agent")
+        self.wait("the cluster is whole", self.is_whole)
+        story.make_edges([node])
+
+    def publish(self, leader: Any, app: str, count: int, is_stateful: bool = False) -> None:
+        definition = {"id": f"/{app}", "args": ARGV, "instances": count, "cpus": 0.1, "mem": 128, "routes": [{"host": HOST, "https": False}]}
+        definition["healthChecks"] = [{"path": "/", "intervalSeconds": 1, "timeoutSeconds": 1}]
+        if is_stateful:
+            definition["volumes"] = [{"name": "data", "path": "data"}]
+            definition["standby"] = {"every": f"{STANDBY_SECONDS}s", "failover": f"{FAILOVER_SECONDS}s"}
+        self.ask(leader, "POST", "/v2/apps", definition)
+
+    def unpublish(self, leader: Any, app: str) -> None:
+        self.stop(leader, app)
+
+    def copied_at(self, app: str) -> str | None:
+        at: str | None = self.nodes.ask("GET", f"/drover/v1/volumes/%2F{app}:data")["volume"].get("standby", {}).get("at")
+        return at
+
+    def after_reboot(self, node: Any) -> None:
+        """A reboot leaves no drain."""
+
 
 class Nomad(Orchestrator):
     name, port, master_unit, agent_unit, jobs_path = "Nomad", 4646, "nomad", "nomad", "/v1/jobs"
+    proxy_port, copies_data = 8080, False
 
     def __init__(self, nodes: cluster.Cluster) -> None:
         super().__init__(nodes)
@@ -222,23 +319,16 @@ class Nomad(Orchestrator):
         self.ask(leader, "POST", self.jobs_path, self._job(app, count, argv, Type="service", Spreads=NOMAD_SPREAD))
 
     def serve(self, leader: Any, app: str, count: int, argv: list[str]) -> None:
-        job, second = self._job(app, count, argv, Type="service", Spreads=NOMAD_SPREAD), 10**9
-        update = {"MaxParallel": count // 5, "HealthCheck": "checks", "MinHealthyTime": 0}
-        check = {"Type": "http", "Path": "/", "Interval": second, "Timeout": second}
-        job["Job"]["TaskGroups"][0] |= {
-            "Update": update, "Migrate": update, "Networks": [{"DynamicPorts": [{"Label": "http"}]}],
-            "Services": [{"Name": app, "Provider": "nomad", "PortLabel": "http", "Checks": [check]}],
-        }  # fmt: skip
-        self.ask(leader, "POST", self.jobs_path, job)
+        self.ask(leader, "POST", self.jobs_path, self._service(app, count, argv))
 
     def is_deployed(self, app: str) -> bool:
-        return bool(self._get(f"/v1/job/{app}/deployment")["Status"] == "successful")
+        return bool((self._get(f"/v1/job/{app}/deployment") or {}).get("Status") == "successful")
 
     def change_node(self, leader: Any, node: Any, action: str) -> None:
         [found] = [each["ID"] for each in self._get("/v1/nodes") if each["Name"] == node.name]
         path, body = {
             "cordon": ("eligibility", {"Eligibility": "ineligible"}),
-            "drain": ("drain", {"DrainSpec": {"Deadline": 3600 * 10**9}}),
+            "drain": ("drain", {"DrainSpec": {"Deadline": 3600 * SECOND}}),
             "resume": ("drain", {"DrainSpec": None, "MarkEligible": True}),
         }[action]
         self.ask(leader, "POST", f"/v1/node/{found}/{path}", body)
@@ -261,10 +351,51 @@ class Nomad(Orchestrator):
     def job(self, name: str) -> dict[str, Any]:
         return self._job(name, 1, ["/bin/true"], Type="batch", Periodic={"Enabled": False, "SpecType": "cron", "Spec": "0 0 * * *"})
 
-    def _job(self, name: str, count: int, argv: list[str], **more: Any) -> dict[str, Any]:
+    def add_proxy(self, node: Any) -> None:
+        node.copy_from_host(str(nomad_program()), "/usr/local/bin/nomad")
+        self._install([node], NOMAD_CLIENT, pool="proxy")
+        self.wait("the cluster is whole", self.is_whole)
+
+    def publish(self, leader: Any, app: str, count: int, is_stateful: bool = False) -> None:
+        job = self._service(app, count, ARGV, megabytes=128)
+        group = job["Job"]["TaskGroups"][0]
+        group["ShutdownDelay"] = NOMAD_SHUTDOWN_DELAY
+        group["EphemeralDisk"] |= {"Sticky": is_stateful, "Migrate": is_stateful}
+        self.ask(leader, "POST", self.jobs_path, job)
+
+        proxy = self._job(f"{app}-proxy", 1, ["/bin/bash", "-c", NOMAD_PROXY], megabytes=128, Type="service", NodePool="proxy")
+        template = {"EmbeddedTmpl": NOMAD_HAPROXY % {"app": app, "port": self.proxy_port}, "DestPath": "local/haproxy.cfg"}
+        # By default, a template waits for 5 s without changes, and then for up to 5 s more.
+        reload = {"ChangeMode": "signal", "ChangeSignal": "SIGUSR2", "Splay": 0, "Wait": {"Min": SECOND // 4, "Max": SECOND}}
+        proxy["Job"]["TaskGroups"][0]["Tasks"][0]["Templates"] = [template | reload]
+        self.ask(leader, "POST", self.jobs_path, proxy)
+
+    def unpublish(self, leader: Any, app: str) -> None:
+        self.stop(leader, app)
+        self.stop(leader, f"{app}-proxy")
+
+    def copied_at(self, app: str) -> str | None:
+        """Nomad only copies the data when it replaces a task."""
+        return None
+
+    def after_reboot(self, node: Any) -> None:
+        self.wait("the client runs", lambda: self.ask(node, "GET", "/v1/agent/health"))
+        self.change_node(self.leader(), node, "resume")
+
+    def _service(self, app: str, count: int, argv: list[str], megabytes: int = 32) -> dict[str, Any]:
+        job = self._job(app, count, argv, megabytes, Type="service", Spreads=NOMAD_SPREAD)
+        update = {"MaxParallel": max(1, count // 5), "HealthCheck": "checks", "MinHealthyTime": 0}
+        check = {"Type": "http", "Path": "/", "Interval": SECOND, "Timeout": SECOND}
+        job["Job"]["TaskGroups"][0] |= {
+            "Update": update, "Migrate": update, "Networks": [{"DynamicPorts": [{"Label": "http"}]}],
+            "Services": [{"Name": app, "Provider": "nomad", "PortLabel": "http", "Checks": [check]}],
+        }  # fmt: skip
+        return job
+
+    def _job(self, name: str, count: int, argv: list[str], megabytes: int = 32, **more: Any) -> dict[str, Any]:
         task = {
             "Name": "main", "Driver": "raw_exec", "Config": {"command": argv[0], "args": argv[1:]},
-            "Resources": {"CPU": 100, "MemoryMB": 32}, "LogConfig": {"MaxFiles": 1, "MaxFileSizeMB": 1},
+            "Resources": {"CPU": 100, "MemoryMB": megabytes}, "LogConfig": {"MaxFiles": 1, "MaxFileSizeMB": 1},
         }  # fmt: skip
         # With the default of 300 MB for each task, the free disk of this machine would limit their number.
         return {"Job": {"ID": name, "TaskGroups": [{"Name": "main", "Count": count, "EphemeralDisk": {"SizeMB": 10}, "Tasks": [task]}], **more}}
@@ -272,10 +403,11 @@ class Nomad(Orchestrator):
     def _get(self, path: str) -> Any:
         return self.ask(self.nodes.masters[0], "GET", path)
 
-    def _install(self, machines: list[Any], role: str) -> None:
+    def _install(self, machines: list[Any], role: str, pool: str = "default") -> None:
         servers = json.dumps([master.address for master in self.nodes.masters])
         for node in machines:
-            self.nodes.story.write_file(node, "/etc/nomad.hcl", (NOMAD_COMMON + role).format(data=NOMAD_DATA, address=node.address, servers=servers))
+            config = (NOMAD_COMMON + role).format(data=NOMAD_DATA, address=node.address, servers=servers, pool=pool)
+            self.nodes.story.write_file(node, "/etc/nomad.hcl", config)
             self.nodes.story.write_file(node, "/etc/systemd/system/nomad.service", NOMAD_UNIT)
             node.succeed("systemctl enable --now nomad")
 

@@ -20,7 +20,7 @@ HARDWARE = ("CPU", "memory", "kernel")
 class Ratio:
     """A result, and its target if it has one. `at_most`: the value must be at most the target, not at least.
 
-    If the value is a ratio, `result` has what was measured, with units. If the value was measured itself, it has a `unit`.
+    If the value is a ratio, `result` has what was measured, with units. If the value was measured itself, it has a `unit`, and needs no `result`.
     """
 
     name: str
@@ -49,7 +49,7 @@ class Ratio:
         """The row for docs/internals/benchmarks.md."""
         side, missed = "at most" if self.at_most else "at least", "" if self.is_met else ", missed"
         target = "none" if self.target is None else f"{side} {number(self.target)} {self.unit}".rstrip() + missed
-        result, ratio = (f"{number(self.value)} {self.unit}", "") if self.unit else (self.result or "not recorded", number(self.value))
+        result, ratio = (self.result or f"{number(self.value)} {self.unit}", "") if self.unit else (self.result or "not recorded", number(self.value))
         return f"| `{self.name}` | {self.meaning} | {result} | {ratio} | {target} |"
 
 

@@ -6,8 +6,8 @@ from typing import Any
 # For each benchmark, the constants of its module that get another value.
 SIZES: dict[str, dict[str, Any]] = {
     "nomad": {
-        "TASKS": 6, "UPDATED": 5, "DRAINED": 5, "JOBS": 64, "IDLE_SECONDS": 1,
-        "ROUNDS": dict.fromkeys(["idle", "many", "update", "drain", "loss", "failover", "jobs"], (1, 1, 0)) | {"one": (2, 2, 0)},
+        "TASKS": 6, "UPDATED": 5, "DRAINED": 5, "REBOOTED": 3, "JOBS": 64, "IDLE_SECONDS": 1,
+        "ROUNDS": dict.fromkeys(["idle", "many", "update", "drain", "loss", "failover", "jobs", "reboots", "stateful"], (1, 1, 0)) | {"one": (2, 2, 0)},
     },
     "writes": {"TARGETS": {1: 1.0, 8: 1.0}, "ROUNDS": 1, "SECONDS": 1, "MORE_JOBS": 20},
     "app-writes": {"CLIENTS": [1, 8], "ROUNDS": 1, "SECONDS": 1},
@@ -34,6 +34,7 @@ SIZES: dict[str, dict[str, Any]] = {
     "edge": {"ROUNDS": 1, "APPS": 20, "CHANGES": 10},
     "agents": {"CASES": [(20, "cluster"), (20, "host")], "INSTANCES": 50, "GROUPS": 5, "IDLE_SECONDS": 1},
     "peers": {"SIZES": (3, 10), "TASKS": 4, "ROUNDS": 1, "HANDSHAKE_SECONDS": 0},
+    "full-node": {"TASKS": 4, "ROUNDS": 1},
     "podman": {"ROUNDS": 1},
     "page": {"SIZE": {"agents": 20, "tasks": 200}, "PAGES": [0, 2], "ROUNDS": 1, "SECONDS": 2, "OPEN_SECONDS": 1},
 }  # fmt: skip

@@ -1,11 +1,15 @@
-"""`./bench` without measurements, in a copy of its files: what it writes to docs/internals/benchmarks.md, and its small sizes."""
+"""`./bench` without measurements, in a copy of its files: what it writes to docs/internals/benchmarks.md, its small sizes, and how
+it counts failed requests."""
 
+import http.server
 import json
 import re
+import runpy
 import shutil
 import subprocess
 import sys
 import tempfile
+import threading
 import unittest
 from pathlib import Path
 
@@ -63,6 +67,10 @@ class Bench(unittest.TestCase):
         self.store("target/bench", "idle", target=8, measured={"unit": "MiB"})
         self.assertIn("| `idle` | new | 7 MiB |  | at least 8 MiB, missed |", self.written())
 
+    def test_a_value_with_a_unit_can_have_the_result_of_a_peer(self):
+        self.store("target/bench", "idle", measured={"unit": "requests", "result": "7 requests; other: 0 requests"})
+        self.assertIn("| `idle` | new | 7 requests; other: 0 requests |  | at least 1 requests |", self.written())
+
     def test_a_machine_is_listed_once_and_only_while_it_has_results(self):
         for name in re.findall(r"^### `(.*)`", self.page.read_text(), re.MULTILINE):
             self.store("target/bench", name)
@@ -70,3 +78,28 @@ class Bench(unittest.TestCase):
 
     def test_each_benchmark_has_a_small_size(self):
         self.python("-c", "import runpy; b = runpy.run_path('bench'); [b['small'].shrink(__import__(name)) for name in b['USUAL']]")
+
+
+class Visitors(unittest.TestCase):
+    def test_each_request_without_a_whole_page_has_failed(self):
+        page = b"HTTP/1.0 200 OK\r\nContent-Length: 4\r\n\r\npage"
+        bad = [b"HTTP/1.0 503 Unavailable\r\n\r\n", b"", page[:-1]]
+        responses, methods, is_done = [page, *bad], [], threading.Event()
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_GET(self):
+                methods.append(self.command)
+                self.wfile.write(responses.pop() if responses else page)
+                if not responses:
+                    is_done.set()
+
+            do_POST = do_GET
+
+        server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Handler))
+        threading.Thread(target=server.serve_forever).start()
+        self.addCleanup(server.shutdown)
+        with runpy.run_path(str(REPO / "benches/visitors.py"))["Visitors"](server.server_address, "/", 20) as visitors:
+            self.assertTrue(is_done.wait(60))
+        self.assertEqual(len(visitors.visits), len(methods))
+        self.assertEqual([each.text for each in visitors.served()], ["page"] * (len(methods) - len(bad)))
+        self.assertEqual(set(methods), {"GET", "POST"})
