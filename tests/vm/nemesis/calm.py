@@ -60,7 +60,7 @@ def apps_have_their_instances(cluster, idle: bool) -> None:
     for agent in cluster.agents:
         wanted = sorted(task["unit"] for task in tasks if task["node"] == agent.name)
         found = units(cluster, agent)
-        found = sorted(unit for unit in found if idle or unit.startswith(("drover-fleet", "drover-shop_", "drover-office_")))
+        found = sorted(unit for unit in found if idle or unit.startswith(("drover-fleet", "drover-shop_", "drover-office_", "drover-rehearsal")))
         assert found == wanted, f"{agent.name} has the units {found}, and the masters expect {wanted}"
         active = units(cluster, agent, "active")
         assert set(wanted) <= set(active), f"{agent.name}: of {wanted} only {active} are active"

@@ -37,7 +37,9 @@ class Cluster:
         # The others are not in the cluster.
         self.machines, self.others = machines[: masters + agents], machines[masters + agents :]
         for machine in self.machines:
-            machine.give_disk("/var/lib/droverd", SHOP_DISK_MEGABYTES if has_shop else DISK_MEGABYTES)
+            # Standbys need reflinks on the agents.
+            is_xfs = has_shop and machine in machines[masters:]
+            machine.give_disk("/var/lib/droverd", SHOP_DISK_MEGABYTES if has_shop else DISK_MEGABYTES, is_xfs=is_xfs)
         shape = scenarios.Scenario(Path("nemesis"), masters, agents, vm=False)
         self.words = scenarios.scope_of(shape, machines, log)
         self.masters = self.words["masters"]
@@ -120,6 +122,15 @@ class Cluster:
             if time.monotonic() > deadline:
                 raise TimeoutError(f"{method} {path}: {failure}")
             time.sleep(0.2)
+
+    def volume_of(self, app: str) -> dict:
+        """The volume `data` of an app."""
+        return self.ask("GET", f"/drover/v1/volumes/{app.replace('/', '%2F')}:data")[1]["volume"]
+
+    def place_of(self, app: str) -> tuple[Container, str]:
+        """The machine and the directory of that volume."""
+        volume = self.volume_of(app)
+        return self.named(volume["node"]), f"{self.words['VOLUMES']}/{volume['directory']}"
 
     # Membership.
 

@@ -51,7 +51,9 @@ def writes(cluster: Cluster) -> list[Write]:
 
 
 def directories(cluster: Cluster) -> list[str]:
-    listing = "find /var/lib/droverd/volumes -mindepth 1 -maxdepth 1 -type d -printf '%f\\n' 2> /dev/null"
+    # A node keeps the snapshot of the last round of a standby for ten minutes after the next round was due.
+    is_recent_round = "-name '*.sent' -mmin -11"
+    listing = f"find /var/lib/droverd/volumes -mindepth 1 -maxdepth 1 -type d ! '(' {is_recent_round} ')' -printf '%f\\n' 2> /dev/null"
     return [f"{agent.name}:{name}" for agent in cluster.agents for name in cluster.on(agent, listing)[1].split()]
 
 

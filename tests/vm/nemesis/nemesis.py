@@ -7,6 +7,8 @@ The affected node also depends on the current leader.
 import heapq
 import random
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from faults import FAULTS, Fault
 from lab.host import LabError
@@ -28,18 +30,32 @@ class Nemesis:
         # Time to undo it, unique number, kind, fault.
         self._open: list[tuple[float, int, str, Fault]] = []
         self._count = 0
+        # The nodes of a fault that outlasts the storms.
+        self._reserved: set[str] = set()
 
     def storm(self, until: float, kinds: list[str] | None = None) -> None:
         """Injects faults until that time of the history, and then undoes all of them. `kinds`: others than those of the run."""
+        kinds = self._kinds if kinds is None else kinds
         while self.history.now() < until:
             self._heal_what_is_due()
-            if len(self._open) < AT_ONCE_MAX:
-                self._inject(kinds or self._kinds)
+            if kinds and len(self._open) < AT_ONCE_MAX:
+                self._inject(kinds)
             wait = self.history.now() + self._chance.uniform(*PAUSE_SECONDS)
             while self.history.now() < min(wait, until):
                 self._heal_what_is_due()
                 time.sleep(0.1)
         self.heal_all()
+
+    @contextmanager
+    def lasting(self, kind: str, fault: Fault) -> Iterator[None]:
+        """Injects a fault until the end of the block. Storms in the block do not undo it."""
+        number = self._begin(kind, fault, 0)
+        self._reserved = set(fault.holds)
+        try:
+            yield
+        finally:
+            self._reserved = set()
+            self._heal((0, number, kind, fault))
 
     def storm_seconds(self) -> float:
         return self._chance.uniform(*STORM_SECONDS)
@@ -51,12 +67,18 @@ class Nemesis:
     def _inject(self, kinds: list[str]) -> None:
         kind = self._chance.choices(kinds, [FAULTS[name][1] for name in kinds])[0]
         fault = FAULTS[kind][0](self.cluster, self._chance)
-        reserved = {name for *_, other in self._open for name in other.holds}
+        reserved = self._reserved | {name for *_, other in self._open for name in other.holds}
         if fault is None or reserved & set(fault.holds):
             return
-        self._count += 1
         started_at = self.history.now()
         seconds = self._chance.uniform(*fault.seconds) if fault.heal else 0
+        number = self._begin(kind, fault, seconds)
+        if fault.heal:
+            heapq.heappush(self._open, (started_at + seconds, number, kind, fault))
+
+    def _begin(self, kind: str, fault: Fault, seconds: float) -> int:
+        """Returns the number of the fault."""
+        self._count += 1
         self.history.add(
             "fault",
             number=self._count,
@@ -74,8 +96,7 @@ class Nemesis:
         failure = result if isinstance(result, str) else ""
         facts = {"victim": fault.victim, "hits_leader": fault.hits_leader and not failure, "said": failure}
         self.history.add("begun", number=self._count, name=kind, **facts)
-        if fault.heal:
-            heapq.heappush(self._open, (started_at + seconds, self._count, kind, fault))
+        return self._count
 
     def _heal_what_is_due(self) -> None:
         while self._open and self._open[0][0] <= self.history.now():

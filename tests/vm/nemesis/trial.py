@@ -6,7 +6,6 @@ import json
 import threading
 import time
 import traceback
-from datetime import datetime
 from pathlib import Path
 
 import calm
@@ -18,11 +17,14 @@ import upgrade
 import work
 from cluster import BOOK, Cluster
 from company import Shop, Shopkeeper
+from diary import Diarist
 from events import Follower, merged
 from history import History
 from lab.host import say
 from nemesis import STORM_SECONDS, Nemesis
 from registers import NEVER, AppRegister, JobRegister, Register, SetKeeper
+from rehearser import PREFIX, Rehearser
+from rewinds import seconds_of
 
 APP_CLIENTS = 3
 JOB_CLIENTS = 3
@@ -94,7 +96,7 @@ class Trial:
 
     def _run(self) -> None:
         say("starting the cluster")
-        self.shop = Shop(self.cluster) if self.arguments.shop else None
+        self.shop = Shop(self.cluster, self.arguments.seed) if self.arguments.shop else None
         self.cluster.bring_up(self.arguments.release)
         if self.shop:
             self.shop.begin()
@@ -131,7 +133,7 @@ class Trial:
         common = (self.cluster, self.history, self.ending, self.arguments.seed)
         apps, jobs = Register("apps"), Register("jobs")
         changers = [work.Shepherd("shepherd", *common), *([mover.Mover("mover", *common)] if self.has_volumes else [])]
-        changers += [Shopkeeper("shopkeeper", *common)] if self.shop else []
+        changers += [Shopkeeper(self.shop, "shopkeeper", *common), Diarist("diarist", *common), Rehearser("rehearser", *common)] if self.shop else []
         self.clients = [
             *(AppRegister(apps, f"a{number}", *common) for number in range(APP_CLIENTS)),
             *(JobRegister(jobs, f"j{number}", *common) for number in range(JOB_CLIENTS)),
@@ -157,6 +159,8 @@ class Trial:
             is_upgrade = self.cluster.release and round_number == 1
             if is_upgrade:
                 upgrade.storm(self.cluster, nemesis, until)
+            elif self.shop and self.shop.is_loss_due(round_number):
+                self.shop.lose_a_node(nemesis, round_number, self.arguments.only)
             else:
                 nemesis.storm(until)
             if self.cluster.release:
@@ -167,7 +171,7 @@ class Trial:
             try:
                 took = calm.recovered(self.cluster)
                 self.history.add("recovered", seconds=took, round=round_number)
-                for fault in self.shop.lost()[:10] if self.shop else []:
+                for fault in self.shop.inspect(round_number)[:10] if self.shop else []:
                     self._violate("the shop", fault)
                 self.history.add("used", **leaks.sample(self.cluster))
                 faults, operations = len(self.history.of("fault")), len(self.history.of("op"))
@@ -203,7 +207,8 @@ class Trial:
         """Stops the clients, waits until all due runs have finished and the schedules are removed, and until the cluster is idle."""
         self.ending.set()
         for client in self.clients:
-            client.thread.join(60)
+            # A rehearsal may have just begun.
+            client.thread.join(calm.RECOVERY_SECONDS if isinstance(client, Rehearser) else 60)
             if client.failure or client.thread.is_alive():
                 raise RuntimeError(f"client {client.name} failed: {client.failure or 'it does not stop'}") from client.failure
         self._let_jobs_run_out()
@@ -299,6 +304,7 @@ class Trial:
         )
         if self.has_volumes:
             changes = [event for events in entries.values() for event in events if event["type"] == "volume-changed"]
+            changes = [event for event in changes if not event.get("app", "").startswith(PREFIX)]
             written, moved = mover.writes(self.cluster), sum(event["state"] == "moved" for event in changes)
             self._record("one volume, one writer", mover.check(written, changes), f"{len(written)} writes, {moved} moves")
         if len(used := self.history.of("used")) >= leaks.SAMPLES_MIN:
@@ -312,6 +318,11 @@ class Trial:
             self._violate("the run itself", f"no subscriber received the events of {unseen}")
             return
         self._check_jobs(entries)
+        if self.shop:
+            events = [event for index in sorted(entries) for event in entries[index]]
+            (self.place / "events.jsonl").write_text("".join(f"{json.dumps(event)}\n" for event in events))
+            for promise, (faults, what) in self.shop.check(events, self.history).items():
+                self._record(promise, faults, what)
         for app in work.FLEETS:
             self._record(
                 f"health of {app}", checks.health(entries, app, seconds_of), "every decision to kill or launch an instance"
@@ -360,7 +371,3 @@ class Trial:
 def book(text: str) -> list[tuple[str, float]]:
     """The tasks that were executed on a node, with their times."""
     return [(line.split()[0], float(line.split()[1])) for line in text.splitlines()]
-
-
-def seconds_of(text: str) -> float:
-    return datetime.fromisoformat(text).timestamp()
