@@ -608,11 +608,14 @@ class Page:
         page.get_by_label("Lines", exact=True).select_option("2000")
         page.get_by_label("systemd's lines").check()
         expect(page.locator(".log .own").first).to_be_attached()
+        log = page.locator(".log").element_handle()
         chosen.focus()
         for key, name in [("ArrowRight", "Instances"), ("End", "History"), ("ArrowRight", "Overview"), ("ArrowLeft", "History")]:
             page.keyboard.press(key)
             expect(chosen).to_have_text(name)
             expect(chosen).to_be_focused()
+        # The browser may report a scroll after its element has left the page.
+        log.dispatch_event("scroll")
         page.reload()
         expect(chosen).to_have_text("History")
         expect(self.open(f"apps{app}#one-offs").locator("#one-offs")).to_be_focused()

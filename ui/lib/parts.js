@@ -242,7 +242,7 @@ export function ConfirmDialog({ title, confirm, danger, name, disabled, command,
   };
   const keep = (/** @type {Event} */ event) => isBusy && event.preventDefault();
   // The browser closes the dialog at the second Esc in any case, so open it again.
-  const closed = () => (isBusy ? dialog.current.showModal() : onAnswer(false));
+  const closed = () => (isBusy ? dialog.current?.showModal() : onAnswer(false));
   const id = "question";
   return html`<dialog ref=${dialog} class="ask" aria-labelledby=${id} onCancel=${keep} onClose=${closed}>
     <div class="empty">
