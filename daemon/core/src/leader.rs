@@ -395,6 +395,11 @@ impl Scheduler {
             }
             commands.push(command);
         }
+        commands.extend(changes.agents.iter().flat_map(|agent| state.unlimited_tasks(agent)).map(|task| Command::KillTask {
+            task: task.id.clone(),
+            why: "its node was returned to a release without egress".to_owned(),
+            at: now.time,
+        }));
         commands.extend(self.mark_unreachable(state, &last_contact, now));
         let (expunged, expunge_at) = self.expunge(state, &changes, &last_contact, clock);
         commands.extend(expunged);

@@ -106,6 +106,12 @@ fn a_task_with_egress_waits_for_an_agent_that_limits_it() {
     sim.settle();
     assert_eq!((sim.hosts(), egress_of_tasks(&sim)), (vec!["a2"; 2], vec![Some(Egress::default()); 2]));
 
+    // That node is returned to the earlier release.
+    admit(&mut sim, "a1", |info| _ = info.abilities.insert(Ability::Egress.as_str().to_owned()));
+    admit(&mut sim, "a2", |info| _ = info.abilities.remove(Ability::Egress.as_str()));
+    sim.settle();
+    assert_eq!(sim.hosts(), ["a1"; 2]);
+
     let app = &sim.state.apps["/web"].app;
     let mut open = app.clone();
     open.options.egress = None;

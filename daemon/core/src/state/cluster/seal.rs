@@ -4,7 +4,8 @@
 use crate::model::cluster::ability::Ability;
 use crate::model::cluster::agent::Agent;
 use crate::model::cluster::network::Egress;
-use crate::model::tasks::task::TaskSpec;
+use crate::model::ids::AgentId;
+use crate::model::tasks::task::{Task, TaskSpec};
 use crate::model::tasks::template::Template;
 use crate::state::{ClusterState, Rejection};
 
@@ -24,6 +25,13 @@ impl ClusterState {
         if let Some(seal) = self.seal().filter(|_| spec.options.network.is_some()) {
             spec.options.egress = Some(seal);
         }
+    }
+
+    /// The tasks of an agent whose rule it ignores, because its node was returned to an earlier release. They must be killed.
+    pub(crate) fn unlimited_tasks(&self, agent: &AgentId) -> impl Iterator<Item = &Task> {
+        let is_unable = self.agents.get(agent).is_some_and(|agent| !agent.info.can(Ability::Egress));
+        let tasks = self.tasks_of_agent(agent).take_while(move |_| is_unable);
+        tasks.filter(|task| task.spec.options.egress.is_some() && task.kill.is_none())
     }
 
     /// Rejects the launch of a task that would lack its rule: its agent would ignore the rule, or the seal does not hold it.
