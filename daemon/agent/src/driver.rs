@@ -24,6 +24,7 @@ use crate::leases;
 use crate::ledger::LedgerFile;
 use crate::listeners::executor_listener::ExecutorRequest;
 use crate::machine::condition::ConditionWatch;
+use crate::machine::empty_slices::EmptySlices;
 use crate::machine::facts::manager_cgroup;
 use crate::machine::ports::PortWatch;
 use crate::machine::slices::Slices;
@@ -135,6 +136,7 @@ pub(crate) struct Driver {
     condition: ConditionWatch,
     /// `None` if the kernel enforces no shares and limits.
     slices: Option<Slices>,
+    empty_slices: EmptySlices,
     volumes: Volumes,
     queries: NodeQueries,
     execs: Execs,
@@ -202,6 +204,7 @@ impl Driver {
         .with_edge(edge);
         let execs = Execs::new(session.streams.clone(), &facts, config);
         let manager = manager_cgroup(facts.manager).map(|path| format!("/{}", path.display())).unwrap_or_default();
+        let empty_slices = EmptySlices::new(&facts.task_slice);
         let slices = Slices::new(&facts, tree.clone(), &manager, &config.data_dir.join("agent"));
         let usage = UsageMeter::new(tree, config.limits.usage_interval, manager, &facts.task_slice);
         let condition = ConditionWatch::start(config, &facts, ledger.reserve());
@@ -227,6 +230,7 @@ impl Driver {
             usage,
             condition,
             slices,
+            empty_slices,
             volumes,
             queries,
             execs,
@@ -559,6 +563,9 @@ impl Driver {
             self.operations.collect_images(self.state.ledger());
             self.operations.tend_downloads(self.state.ledger());
             self.operations.tend_volumes(self.state.ledger());
+            if self.state.has_bus() {
+                self.empty_slices.update(self.state.ledger(), self.state.units(), self.operations.systemd());
+            }
             if let Some(slices) = self.slices.as_mut().filter(|_| self.state.has_bus()) {
                 slices.update(self.state.ledger(), self.state.units(), self.operations.systemd());
                 self.state.handle(Input::LacksMemory(slices.lack_memory()), now()).expect("only assignments are ignored");

@@ -2,6 +2,7 @@
 
 pub(crate) mod address;
 pub(crate) mod condition;
+pub(crate) mod empty_slices;
 pub(crate) mod facts;
 pub(crate) mod findings;
 pub(crate) mod node_sockets;

@@ -428,6 +428,14 @@ impl Systemd {
         self.run_job("StopUnit", unit, &(unit, "replace")).await
     }
 
+    /// Stops a slice, but not a unit that has just started in it. Such a unit runs on, and the next start makes the slice active again.
+    ///
+    /// # Errors
+    /// As for every call.
+    pub async fn stop_alone(&self, slice: &str) -> Result<JobResult, Error> {
+        self.run_job("StopUnit", slice, &(slice, "ignore-dependencies")).await
+    }
+
     async fn is_frozen(&self, unit: &str) -> Result<bool, Error> {
         let state = self.get("Get FreezerState", &path_of(unit), UNIT, "FreezerState").await?;
         Ok(String::try_from(state).is_ok_and(|state| state == "frozen"))
