@@ -31,7 +31,7 @@ enum Action {
 
 pub(crate) fn main(Options { action }: Options) -> ExitCode {
     let result = match action {
-        Action::Run { plan, key } => drover_network::serve(&plan, &key).map(drop),
+        Action::Run { plan, key } => drover_network::serve(&plan, &key),
         Action::Guard => drover_network::keep_guard().map(drop),
         Action::Remove => drover_network::remove(),
     };

@@ -29,6 +29,7 @@ mod sockets;
 mod surroundings;
 mod table;
 mod task_links;
+mod task_namespaces;
 mod tunnel;
 mod warnings;
 

@@ -1,4 +1,5 @@
-//! Network namespaces. A mount keeps each alive without a process. Only short-lived threads enter them, so the service stays in the node's.
+//! Network namespaces. A mount or a descriptor keeps each alive without a process. Only short-lived threads enter them, so the service
+//! stays in the node's.
 
 use crate::error::{Error, cannot};
 use nix::errno::Errno;
@@ -7,8 +8,9 @@ use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::statfs::{NSFS_MAGIC, fstatfs};
 use std::fs::{self, File};
 use std::io::ErrorKind;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::thread;
 
 /// The network namespace of the thread that opens it.
@@ -24,24 +26,52 @@ impl Namespace {
         File::open(path).ok().filter(|file| fstatfs(file).is_ok_and(|found| found.filesystem_type() == NSFS_MAGIC)).map(Self)
     }
 
-    /// Makes a namespace with these [settings](set), in place of the one at `path`.
-    pub(crate) fn create(path: &Path, settings: &[(&str, &str)]) -> Result<Self, Error> {
-        Self::remove(path)?;
-        File::create(path).map_err(cannot(&format!("create {}", path.display())))?;
+    /// Makes a namespace with these [settings](set).
+    pub(crate) fn create(settings: &[(&str, &str)]) -> Result<Self, Error> {
+        let mut file = None;
         in_thread(&mut || {
             unshare(CloneFlags::CLONE_NEWNET).map_err(cannot("create a network namespace"))?;
             settings.iter().try_for_each(|(name, value)| set(name, value))?;
-            mount(Some(OWN), path, None::<&str>, MsFlags::MS_BIND, None::<&str>).map_err(cannot("mount a network namespace"))
+            file = Some(File::open(OWN).map_err(cannot("open a network namespace"))?);
+            Ok(())
         })?;
-        File::open(path).map(Self).map_err(cannot("open a network namespace"))
+        Ok(Self(file.expect("the thread has succeeded")))
+    }
+
+    pub(crate) fn try_clone(&self) -> Result<Self, Error> {
+        self.0.try_clone().map(Self).map_err(cannot("open a network namespace"))
+    }
+
+    /// Where other processes find it while it is open.
+    pub(crate) fn path(&self) -> PathBuf {
+        format!("/proc/{}/fd/{}", std::process::id(), self.0.as_raw_fd()).into()
+    }
+
+    /// No other namespace has this number at the same time.
+    pub(crate) fn inode(&self) -> Result<u64, Error> {
+        self.0.metadata().map(|found| found.ino()).map_err(cannot("identify a network namespace"))
+    }
+
+    /// Mounts it over the file `path`.
+    pub(crate) fn mount(&self, path: &Path) -> Result<(), Error> {
+        let none = None::<&str>;
+        mount(Some(&self.path()), path, none, MsFlags::MS_BIND, none).map_err(cannot("mount a network namespace"))
     }
 
     /// Removes the mount at `path`, if there is one. The namespace lasts while a process or a socket is in it.
-    pub(crate) fn remove(path: &Path) -> Result<(), Error> {
-        match umount2(path, MntFlags::MNT_DETACH) {
-            Err(Errno::ENOENT) => Ok(()),
-            Ok(()) | Err(Errno::EINVAL) => fs::remove_file(path).map_err(cannot(&format!("remove {}", path.display()))),
+    pub(crate) fn unmount(path: &Path) -> Result<(), Error> {
+        match umount2(path, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW) {
+            Ok(()) | Err(Errno::ENOENT | Errno::EINVAL) => Ok(()),
             Err(error) => Err(cannot("unmount a network namespace")(error)),
+        }
+    }
+
+    /// Also removes the file or the link at `path`.
+    pub(crate) fn remove(path: &Path) -> Result<(), Error> {
+        Self::unmount(path)?;
+        match fs::remove_file(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.map_err(cannot(&format!("remove {}", path.display()))),
         }
     }
 

@@ -93,7 +93,10 @@ impl Network {
                 Surroundings::read()?.collision(plan.range, is_new).map_or(Ok(()), |why| Err(Error::Problem(why)))?;
                 remove()?;
                 fs::write(LAYOUT, &layout).map_err(cannot(&format!("write {LAYOUT}")))?;
-                Namespace::create(path, &ROUTER_SETTINGS)?
+                let router = Namespace::create(&ROUTER_SETTINGS)?;
+                fs::write(path, "").map_err(cannot(&format!("create {ROUTER_NAMESPACE}")))?;
+                router.mount(path)?;
+                router
             }
         };
         if is_new && let Err(error) = fs::write(&range_file, range) {

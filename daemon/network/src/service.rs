@@ -6,14 +6,14 @@ use crate::guard::GUARDED_SOCKET;
 use crate::network::{self, Network};
 use crate::plan::{DIRECTORY, Plan};
 use crate::tunnel::Tunnel;
+use nix::sys::signal::{SigSet, Signal};
 use serde_json::json;
-use std::convert::Infallible;
 use std::fs::{self, DirBuilder, File};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -30,6 +30,12 @@ const TUNNEL_INTERVAL: Duration = Duration::from_millis(50);
 const REQUEST_BYTES_MAX: u64 = 4096;
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// What the loop waits for.
+enum Event {
+    Client(std::io::Result<UnixStream>),
+    Stop,
+}
+
 struct Service<'a> {
     plan_file: &'a Path,
     key_file: &'a Path,
@@ -44,19 +50,18 @@ struct Service<'a> {
 /// Applies the plan in `plan_file` whenever it changes, heals the network, and responds to [`refresh`](crate::refresh) and
 /// [`attach`](crate::attach). `key_file` has the node's private key, or gets one. Problems are part of the [`Status`], and are printed.
 ///
-/// The process must be in the node's mount namespace, where the mounts of the network namespaces outlive it.
+/// It returns after SIGTERM. The process must be in the node's mount namespace, where the mounts of the network namespaces outlive it.
 ///
 /// # Errors
 /// The service runs already, or cannot open its socket.
-pub fn serve(plan_file: &Path, key_file: &Path) -> Result<Infallible, Error> {
+pub fn serve(plan_file: &Path, key_file: &Path) -> Result<(), Error> {
     let _lock = lock()?;
     // There are none before the first start.
     [SOCKET, GUARDED_SOCKET].into_iter().for_each(|socket| drop(fs::remove_file(socket)));
     let listener =
         UnixListener::bind(GUARDED_SOCKET).and_then(|listener| fs::hard_link(GUARDED_SOCKET, SOCKET).map(|()| listener));
     let listener = listener.map_err(cannot(&format!("listen on {SOCKET}")))?;
-    let (sender, clients) = mpsc::sync_channel(0);
-    thread::spawn(move || listener.incoming().map_while(Result::ok).try_for_each(|client| sender.send(client)));
+    let events = events(listener)?;
     let mut service = Service { plan_file, key_file, plan: None, read_from: None, network: None, status: Status::default() };
     let mut due = Instant::now();
     loop {
@@ -70,11 +75,14 @@ pub fn serve(plan_file: &Path, key_file: &Path) -> Result<Infallible, Error> {
         let tunnel = service.network.as_ref().map(|network| &network.tunnel);
         let wake_at = tunnel.and_then(Tunnel::next_greeting).map_or(due, |at| at.min(due));
         let is_waiting = tunnel.is_some_and(Tunnel::is_waiting);
-        match clients.recv_timeout(if is_waiting { TUNNEL_INTERVAL } else { wake_at.saturating_duration_since(Instant::now()) })
+        match events.recv_timeout(if is_waiting { TUNNEL_INTERVAL } else { wake_at.saturating_duration_since(Instant::now()) })
         {
-            Ok(client) => service.respond(&client).unwrap_or_else(|error| eprintln!("ignoring a client: {error}")),
-            Err(RecvTimeoutError::Timeout) => service.update(false),
-            Err(RecvTimeoutError::Disconnected) => return Err(Error::Problem(format!("{SOCKET} accepts no more connections"))),
+            Ok(Event::Client(Ok(client))) => {
+                service.respond(&client).unwrap_or_else(|error| eprintln!("ignoring a client: {error}"))
+            }
+            Ok(Event::Client(Err(error))) => return Err(cannot(&format!("accept a client of {SOCKET}"))(error)),
+            Ok(Event::Stop) => return Ok(()),
+            Err(_) => service.update(false),
         }
     }
 }
@@ -90,6 +98,17 @@ pub fn remove() -> Result<(), Error> {
     let _lock = lock()?;
     network::remove()?;
     fs::remove_dir_all(DIRECTORY).map_err(cannot(&format!("remove {DIRECTORY}")))
+}
+
+/// Must be called before other threads exist, which would otherwise take the signal.
+fn events(listener: UnixListener) -> Result<Receiver<Event>, Error> {
+    let signals = SigSet::from(Signal::SIGTERM);
+    signals.thread_block().map_err(cannot("wait for SIGTERM"))?;
+    let (of_clients, events) = mpsc::sync_channel(0);
+    let of_signal = of_clients.clone();
+    thread::spawn(move || signals.wait().map(|_| of_signal.send(Event::Stop)));
+    thread::spawn(move || listener.incoming().try_for_each(|client| of_clients.send(Event::Client(client))));
+    Ok(events)
 }
 
 fn lock() -> Result<File, Error> {

@@ -1,32 +1,32 @@
 //! The links between the router and the tasks. The router's end is named after the task's address, and its alias is the task's name. So the
 //! kernel has all that the next process must know.
 
-use crate::error::{Error, cannot};
+use crate::error::Error;
 use crate::namespace::{Namespace, OWN};
-use crate::plan::{Plan, ROUTER_NAMESPACE, TASK_LINK_PREFIX, TASK_NAMESPACES, link_name};
+use crate::plan::{Plan, ROUTER_NAMESPACE, TASK_LINK_PREFIX, link_name};
 use crate::programs::{ip, ip_where_possible, remove_connections};
 use crate::surroundings::read_links;
+use crate::task_namespaces::TaskNamespaces;
 use ipnet::Ipv4Net;
 use std::collections::BTreeMap;
-use std::fs;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
 /// The kernel waits once for all links of a group that it deletes.
 const DELETED_GROUP: u32 = 1;
 
-/// A task has its ports to itself, so it needs no privilege for low ones, nor for ping.
-const SETTINGS: [(&str, &str); 2] = [("ipv4/ip_unprivileged_port_start", "0"), ("ipv4/ping_group_range", "0 2147483647")];
-
 #[derive(Debug)]
 pub(crate) struct TaskLinks {
     /// The name of the task that has or had a link, by its address. The link of a container goes with its last process.
     names: BTreeMap<Ipv4Addr, String>,
+    namespaces: TaskNamespaces,
 }
 
 impl TaskLinks {
     /// Finds the links, and removes the namespaces that have none.
     pub(crate) fn read(router: &Namespace) -> Result<Self, Error> {
+        // Before the links are read: if a task still has its link then, its inode was not yet that of another namespace.
+        let (found, gone) = TaskNamespaces::find()?;
         let mut names = BTreeMap::new();
         router.enter(&mut || {
             for link in read_links()? {
@@ -36,13 +36,10 @@ impl TaskLinks {
             }
             Ok(())
         })?;
-        fs::create_dir_all(TASK_NAMESPACES).map_err(cannot(&format!("create {TASK_NAMESPACES}")))?;
-        for entry in fs::read_dir(TASK_NAMESPACES).into_iter().flatten().flatten() {
-            if names.values().all(|name| entry.file_name() != name.as_str()) {
-                Namespace::remove(&entry.path())?;
-            }
-        }
-        Ok(Self { names })
+        // The kernel is about to delete these links. Their tasks have no process, and get another namespace.
+        names.values_mut().filter(|name| gone.contains(*name)).for_each(String::clear);
+        let namespaces = TaskNamespaces::keep(found, &names.values().collect())?;
+        Ok(Self { names, namespaces })
     }
 
     /// Disconnects the tasks that are not in the plan, or all.
@@ -57,7 +54,7 @@ impl TaskLinks {
         let mut failures = BTreeMap::new();
         for (name, task) in &plan.tasks {
             if !task.is_container && !self.has(name, task.address) {
-                let namespace = Namespace::create(&Path::new(TASK_NAMESPACES).join(name), &SETTINGS);
+                let namespace = self.namespaces.create(name);
                 let connected = namespace.and_then(|namespace| self.connect(router, plan, mtu, name, &namespace));
                 failures.extend(connected.err().map(|error| (name.clone(), error.to_string())));
             }
@@ -123,6 +120,6 @@ impl TaskLinks {
         router.enter(&mut || ip_where_possible(&commands).and_then(|_| remove_connections(&filters)))?;
         remove_connections(&filters)?;
         let mut names = addresses.iter().filter_map(|address| self.names.remove(address)).filter(|name| !name.is_empty());
-        names.try_for_each(|name| Namespace::remove(&Path::new(TASK_NAMESPACES).join(name)))
+        names.try_for_each(|name| self.namespaces.remove(&name))
     }
 }

@@ -39,7 +39,7 @@ const DIRECTORIES: &[(&str, &str)] =
 /// The directory that systemd itself mounts for `InaccessiblePaths=`.
 const INACCESSIBLE: &str = "/run/systemd/inaccessible/dir";
 
-/// Has a mount for each task without an image. To make it inaccessible, systemd 252 would unmount these one by one, and read `mountinfo`
+/// Can have a mount for each task without an image. To make it inaccessible, systemd 252 would unmount these one by one, and read `mountinfo`
 /// after each. A read-only bind mount hides as much from any user, since later mounts reach a unit's `mountinfo` in both cases.
 const NETWORK: &str = "/run/drover-network";
 

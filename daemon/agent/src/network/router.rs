@@ -18,6 +18,9 @@ const CAP_NET_RAW: u64 = 1 << 13;
 const CAP_SYS_PTRACE: u64 = 1 << 19;
 const CAP_SYS_ADMIN: u64 = 1 << 21;
 
+/// The service has the namespace of each task open, and a subnet has up to 4,092 tasks.
+const FILES_MAX: u64 = 8192;
+
 /// The unit that applies the file `plan`. `key`: the file of the node's private key. The error says which program is missing.
 pub(super) fn router(config: &NetworkConfig, droverd: &str, plan: &Path, key: &Path) -> Result<Daemon, String> {
     use PropertyValue as V;
@@ -38,6 +41,8 @@ pub(super) fn router(config: &NetworkConfig, droverd: &str, plan: &Path, key: &P
         ("SystemCallFilter", V::Filter(true, ["@system-service", "@mount"].map(str::to_owned).into())),
         ("SystemCallErrorNumber", V::I32(nix::errno::Errno::EPERM as i32)),
         ("MemoryDenyWriteExecute", V::Bool(true)),
+        ("LimitNOFILE", V::U64(FILES_MAX)),
+        ("LimitNOFILESoft", V::U64(FILES_MAX)),
     ];
     let properties = service("drover: cluster network", argv.into(), own);
     Ok(Daemon { unit: SERVICE, properties, activated: None, revision: identity(Path::new(droverd)) })

@@ -28,6 +28,8 @@ pub(crate) struct Node {
     pub(crate) plan: Plan,
     pub(crate) service: Option<Process>,
     pub(crate) wireguard_go: Option<Process>,
+    /// A process in the namespace of each task.
+    pub(crate) programs: BTreeMap<String, Process>,
 }
 
 /// It is killed with the test.
@@ -43,7 +45,8 @@ impl Place {
     /// Returns the switch. A test calls this first: in the process that [`Node::start`] starts, it becomes the service instead.
     pub(crate) fn switch() -> Self {
         if std::env::var_os(AS_SERVICE).is_some() {
-            panic!("{:?}", drover_network::serve(Path::new(PLAN), Path::new(KEY)));
+            drover_network::serve(Path::new(PLAN), Path::new(KEY)).expect("the service runs");
+            std::process::exit(0);
         }
         let switch = Self::new();
         switch.sh("ip link add switch type bridge; ip link set switch up");
@@ -158,7 +161,8 @@ impl Node {
             is_partial: false,
             public_nodes: BTreeSet::new(),
         };
-        let mut node = Self { place: switch.machine(number), plan, service: None, wireguard_go: None };
+        let mut node =
+            Self { place: switch.machine(number), plan, service: None, wireguard_go: None, programs: BTreeMap::new() };
         node.start();
         node
     }
@@ -166,11 +170,21 @@ impl Node {
     /// Starts the service, in place of one that runs.
     pub(crate) fn start(&mut self) {
         self.service = None;
-        let mut command = Command::new("/proc/self/exe");
+        // Otherwise the main thread of the test would take the signal.
+        let mut command = Command::new("env");
         command
+            .arg("--block-signal=TERM")
+            .arg(std::env::current_exe().expect("the test has a program"))
             .args(["--ignored", "--exact", "--nocapture", thread::current().name().expect("it is that of the test")])
             .env(AS_SERVICE, "1");
         self.service = Some(self.place.spawn(&mut command));
+    }
+
+    /// Stops the service as systemd does.
+    pub(crate) fn stop(&mut self) {
+        let mut service = self.service.take().expect("it runs");
+        sh(&format!("kill {}", service.0.id()));
+        service.0.wait().expect("it is a child");
     }
 
     /// Does what the agent does with a plan.
@@ -194,6 +208,7 @@ impl Node {
         assert_eq!((status.problem, status.failed_tasks), (None, BTreeMap::new()));
         let place = self.place.at(&format!("{TASK_NAMESPACES}/{name}"));
         place.listen(80);
+        self.programs.insert(name.to_owned(), place.spawn(Command::new("sleep").arg("infinity")));
         place
     }
 }

@@ -3,6 +3,7 @@
 mod apps;
 mod egress;
 mod lab;
+mod namespaces;
 mod refusals;
 
 use drover_network::{Peer, Protocol, PublishedPort, ROUTER_NAMESPACE, Task, Transport, attach, refresh};
