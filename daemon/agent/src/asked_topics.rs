@@ -49,7 +49,7 @@ pub(crate) fn listen(
     let socket = UnixDatagram::bind(&path)?;
     // The resolver has another user. No others get through the agent's directory.
     fs::set_permissions(&path, Permissions::from_mode(0o666))?;
-    let mut oldest_first: Vec<Topic> = services.borrow().services.topics.keys().take(Topic::ASKED_MAX).cloned().collect();
+    let mut oldest_first = asked_before(&services.borrow().services);
     let (sender, topics) = watch::channel(oldest_first.iter().cloned().collect());
     tokio::spawn(async move {
         let (mut datagram, mut has_changed, mut next_at) = ([0; Topic::BYTES_MAX + 1], false, Instant::now());
@@ -69,6 +69,12 @@ pub(crate) fn listen(
         }
     });
     Ok(topics)
+}
+
+/// The leader adds the lists of nodes by itself, for as long as the node needs them. A program that wants one asks again.
+fn asked_before(saved: &Services) -> Vec<Topic> {
+    let lists = [Topic::nodes(), Topic::public_nodes()];
+    saved.topics.keys().filter(|topic| !lists.contains(topic)).take(Topic::ASKED_MAX).cloned().collect()
 }
 
 /// Returns whether the topic is new.
@@ -91,6 +97,15 @@ fn add(oldest_first: &mut Vec<Topic>, topic: Topic, services: &Services) -> bool
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_restarted_agent_does_not_ask_for_all_nodes_because_it_has_had_them() {
+        let mut saved = Services::default();
+        [Topic::nodes(), Topic::public_nodes(), Topic::app("db")]
+            .into_iter()
+            .for_each(|topic| _ = saved.topics.insert(topic, true));
+        assert_eq!(asked_before(&saved), [Topic::app("db")]);
+    }
 
     #[test]
     fn neither_arbitrary_nor_many_names_displace_one_that_is_in_use() {

@@ -14,6 +14,7 @@ mod daemons;
 mod hosts;
 mod keeper;
 mod lost_peers;
+mod other_nodes;
 mod plan;
 mod probe;
 mod refusals;
@@ -36,6 +37,7 @@ use drover_core::node::FetchOutcome;
 use drover_core::node::unit::{Ledger, NodeFacts};
 use drover_systemd::Systemd;
 use keeper::{Keeper, Reached, Wanted};
+use other_nodes::OtherNodes;
 use refusals::Refusals;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -54,6 +56,7 @@ pub(crate) struct Network {
     wanted: watch::Sender<Wanted>,
     /// `None`: the node cannot be on the network.
     reached: Option<watch::Receiver<Reached>>,
+    other_nodes: Option<OtherNodes>,
     refusals: Refusals,
 }
 
@@ -74,10 +77,11 @@ impl Network {
         match keeper {
             Ok((keeper, services)) => {
                 let reached = Some(keeper.reached.subscribe());
-                tokio::spawn(keeper.run(from_driver, services));
                 let names = names_directory(&Path::new(&facts.data_dir).join("agent"));
+                let other_nodes = Some(OtherNodes::start(services.clone(), &names));
+                tokio::spawn(keeper.run(from_driver, services));
                 let refusals = Refusals::start(&names, keeper::runtime_directory(facts).join("refusals.json"));
-                Self { wanted, reached, refusals }
+                Self { wanted, reached, other_nodes, refusals }
             }
             Err(reason) => {
                 info!("this node takes no part in the cluster network: {reason}");
@@ -98,7 +102,7 @@ impl Network {
                         warn!("{error}; the next agent tries again");
                     }
                 });
-                Self { wanted, reached: None, refusals: Refusals::default() }
+                Self { wanted, ..Self::default() }
             }
         }
     }
@@ -167,7 +171,12 @@ impl Network {
                 NodeReply::Failed { reason: format!("it tests at most {PROBED_ROUTERS_MAX} nodes at a time") }
             }
             None => NodeReply::Failed { reason: "it is not on the cluster network".to_owned() },
-            Some(mtu) => NodeReply::NetworkProbed { mtu, peers: probe::probe(&routers, mtu).await },
+            Some(mtu) => {
+                if let Some(others) = self.other_nodes {
+                    others.meet(&routers).await;
+                }
+                NodeReply::NetworkProbed { mtu, peers: probe::probe(&routers, mtu).await }
+            }
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::metrics;
 use crate::prepare::volumes::list_directories;
 use crate::services::{Follower, FromSession, Stored, Update};
 use crate::streams::{StreamConnection, StreamOpener};
-use drover_api::agent::{AgentMessage, MasterMessage, NotLeader, Protocols, SESSION_PATH, TERM_HEADER};
+use drover_api::agent::{AgentMessage, MasterMessage, NotLeader, Protocols, SESSION_PATH, TERM_HEADER, inflate_line};
 use drover_api::earlier_releases;
 use drover_api::membership_status::MembershipStatus;
 use drover_core::decide::services::EdgeReport;
@@ -368,7 +368,8 @@ impl Session {
                         self.leader_expiry.set(keepalive.expires_at());
                     }
                     let LineProgress::Line(line) = arrived else { continue };
-                    match serde_json::from_slice(&line).map_err(DisconnectReason::Malformed)? {
+                    let line = inflate_line(&line, self.line_bytes_max).map_err(serde_json::Error::io);
+                    match line.and_then(|line| serde_json::from_slice(&line)).map_err(DisconnectReason::Malformed)? {
                         MasterMessage::Ping => {}
                         MasterMessage::Renew { authority } => self.renew(&client, Some(authority)),
                         MasterMessage::Rejected { reason, is_removed } if is_removed || earlier_releases::is_removal(&reason) => {

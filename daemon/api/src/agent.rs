@@ -33,6 +33,7 @@
 
 mod backups;
 mod contents;
+mod deflated;
 mod files;
 mod refusals;
 mod registries;
@@ -43,6 +44,7 @@ mod volume_files;
 
 pub use backups::{BackupOrder, BackupSource, BackupTarget, NodeBackup, PartsToRead};
 pub use contents::{CONTENTS_PATH, content_head, contents_of, split_contents};
+pub use deflated::{deflate_line, inflate_line};
 pub use files::{FileEntry, FileError, FileList, FilePage, FileQuery, PAGE_BYTES_MAX, names_in};
 pub use refusals::{Refusal, TaskRefusals};
 pub use registries::{REGISTRIES_PATH, Registries, RegistryAccess};

@@ -17,6 +17,7 @@ pub mod job_graph;
 pub mod kept_data;
 pub mod liveness;
 pub mod matcher;
+pub mod network_range;
 pub mod one_off_steps;
 pub mod outbox;
 pub mod pending_jobs;

@@ -61,6 +61,9 @@ enum ToAgent {
     Services {
         #[serde(flatten)]
         message: EncodedServices,
+        /// Whether it is compressed. Those of edges are not: their size would tell something about the passwords in them.
+        #[serde(skip)]
+        is_deflated: bool,
         /// Released when the message has left the channel.
         #[serde(skip)]
         _queued: OwnedSemaphorePermit,

@@ -13,11 +13,15 @@ use crate::clock;
 use crate::rush::Rush;
 use drover_api::agent::EncodedChanges;
 use drover_consensus::{Consensus, EventSubscriber};
-use drover_core::decide::services::{ChangedObjects, Interest, Inventory, Parts, Selection, ServiceChange, Services, Tracker};
+use drover_core::decide::services::{
+    ChangedObjects, Holdings, Interest, Inventory, Part, Parts, Selection, ServiceChange, Services, Tracker,
+};
+use drover_core::model::cluster::network::Subnet;
 use drover_core::model::ids::AgentId;
 use drover_core::model::json;
 use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
+use drover_pki::own_agent::is_agent_of;
 use itertools::Itertools;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -207,6 +211,8 @@ pub(crate) struct ServicePublisher {
     entry: watch::Sender<u64>,
     /// Notified of each revision that changes a peer or the settings of the cluster network.
     peers: watch::Sender<()>,
+    /// What the agents hold, for the next revision. It outlasts their sessions, as their tasks do.
+    holdings: watch::Sender<Holdings>,
     /// Whether the Tokio task that publishes revisions is running.
     is_running: Mutex<bool>,
     /// A permit for each byte of [`UNCONFIRMED_BYTES_MAX`]. Agents get them in the order in which they start to wait.
@@ -226,6 +232,7 @@ impl ServicePublisher {
         let (rush, is_deferring, entry, peers) = Default::default();
         Self {
             latest: watch::Sender::default(),
+            holdings: watch::Sender::default(),
             entry,
             peers,
             is_running: Mutex::default(),
@@ -258,7 +265,9 @@ pub(crate) struct ServiceSubscription {
     /// What it had before, if it has said so.
     inventory: Option<Inventory>,
     interest: Option<Interest>,
-    /// Whether that has changed since the last update.
+    /// Set if the agent is on the cluster network.
+    subnet: Option<Subnet>,
+    /// Whether these two have changed since the last update.
     has_new_interest: bool,
     /// Whether a task or a query waits for the next update.
     is_urgent: bool,
@@ -287,17 +296,33 @@ impl ServicePublisher {
         subscription
     }
 
+    /// Makes the node with this subnet a peer of the hosts of the parts that it holds.
+    pub(crate) fn set_held(&self, subnet: Option<Subnet>, held: impl FnOnce() -> BTreeSet<Part>) {
+        if let Some((subnet, held)) = subnet.map(|subnet| (subnet, held())) {
+            self.holdings.send_if_modified(|holdings| holdings.set(subnet, held));
+        }
+    }
+
     /// Publishes revisions until there are no more subscriptions.
     async fn run(self: Arc<Self>, mut watcher: ServiceWatcher) {
+        let mut holdings = self.holdings.subscribe();
         while self.has_subscriptions() {
-            if let Ok(update) = tokio::time::timeout(PUBLISH_INTERVAL, watcher.next()).await {
-                let entry = update.index;
-                self.publish(update);
-                self.entry.send_replace(entry);
-                let shortest = if self.latest.borrow().parts.has_network() { REVISION_INTERVAL } else { PUBLISH_INTERVAL };
-                // The next update contains everything that happens in the meantime.
-                tokio::time::sleep((watcher.woken_at.elapsed() * PAUSE_FACTOR).clamp(shortest, PUBLISH_INTERVAL)).await;
-            }
+            let (update, woken_at) = tokio::select! {
+                // The first update has all services.
+                biased;
+                update = watcher.next() => (update, watcher.woken_at),
+                Ok(()) = holdings.changed() => {
+                    (Update { is_full: false, changes: Vec::new(), index: *self.entry.borrow() }, Instant::now())
+                }
+                () = tokio::time::sleep(PUBLISH_INTERVAL) => continue,
+            };
+            holdings.mark_unchanged();
+            let (entry, consensus) = (update.index, update.is_full.then_some(&watcher.consensus));
+            self.publish(update, consensus);
+            self.entry.send_replace(entry);
+            let shortest = if self.latest.borrow().parts.has_network() { REVISION_INTERVAL } else { PUBLISH_INTERVAL };
+            // The next update contains everything that happens in the meantime.
+            tokio::time::sleep((woken_at.elapsed() * PAUSE_FACTOR).clamp(shortest, PUBLISH_INTERVAL)).await;
         }
     }
 
@@ -327,15 +352,24 @@ impl ServicePublisher {
         if !*is_running {
             self.latest.send_replace(Arc::default());
             self.entry.send_replace(0);
+            self.holdings.send_replace(Holdings::default());
         }
         *is_running
     }
 
-    fn publish(&self, update: Update) {
+    /// `consensus`: set if the update has all services.
+    fn publish(&self, update: Update, consensus: Option<&Consensus>) {
         let before = Arc::clone(&self.latest.borrow());
         let mut parts = if update.is_full { Parts::default() } else { before.parts.clone() };
         let new = update.changes.into_iter().map(without_labels).filter(|change| parts.apply(change)).collect_vec();
-        if new.is_empty() && !update.is_full {
+        if let Some(consensus) = consensus {
+            let (state, masters) = (consensus.read(ClusterState::clone), consensus.members());
+            let is_of_master = |agent: &AgentId| masters.iter().any(|master| is_agent_of(agent.as_str(), master.id));
+            let expected = Holdings::expected(&state, &parts, &is_of_master, self.whole_copies_max);
+            self.holdings.send_modify(|holdings| holdings.complete(expected));
+        }
+        let holdings = self.holdings.borrow().clone();
+        if !parts.set_holdings(&holdings) && new.is_empty() && !update.is_full {
             return;
         }
         self.latest.send_replace(Arc::new(Revision { number: before.number + 1, parts, index: update.index }));
@@ -369,6 +403,7 @@ impl ServiceSubscription {
             selection: Selection::default(),
             inventory: None,
             interest: None,
+            subnet: None,
             has_new_interest: false,
             is_urgent: false,
             sent_at: None,
@@ -391,6 +426,13 @@ impl ServiceSubscription {
         }
         if self.interest.as_ref() != Some(&interest) {
             (self.interest, self.has_new_interest, self.sent_at) = (Some(interest), true, None);
+        }
+    }
+
+    /// Gives the agent its peers on the cluster network.
+    pub(crate) fn set_subnet(&mut self, subnet: Option<Subnet>) {
+        if std::mem::replace(&mut self.subnet, subnet) != subnet {
+            (self.has_new_interest, self.sent_at) = (true, None);
         }
     }
 
@@ -441,8 +483,11 @@ impl ServiceSubscription {
             }
             self.peers.mark_unchanged();
             let revision = Arc::clone(&self.latest.borrow());
-            let next = self.selection.next(&revision.parts, self.interest.as_ref(), self.publisher.whole_copies_max);
-            let resumed = self.inventory.as_ref().map(|inventory| next.found_in(inventory));
+            let next =
+                self.selection.next(&revision.parts, self.interest.as_ref(), self.subnet, self.publisher.whole_copies_max);
+            // Before any wait, because the agent may have these parts from an earlier leader.
+            self.publisher.set_held(self.subnet, || next.held(&revision.parts));
+            let resumed = self.inventory.as_ref().map(|inventory| next.found_in(inventory, &revision.parts));
             let (before, first) = resumed.unwrap_or_else(|| (self.selection.clone(), Vec::new()));
             let changes =
                 || first.chunks(1).map(|change| Arc::from(json::to_raw_value(change))).chain(next.changes_since(&before));
@@ -479,7 +524,7 @@ mod tests {
     fn publish(publisher: &ServicePublisher, apps: &[&str]) {
         let service = |app: &&str| (AppId::parse(app).unwrap(), Arc::<Service>::default());
         let services = Services { apps: apps.iter().map(service).collect(), ..Services::default() };
-        publisher.publish(Update { is_full: true, changes: Services::default().changes_to(&services), index: 1 });
+        publisher.publish(Update { is_full: true, changes: Services::default().changes_to(&services), index: 1 }, None);
     }
 
     fn subscription(publisher: &Arc<ServicePublisher>) -> ServiceSubscription {
@@ -490,7 +535,7 @@ mod tests {
     async fn changes_wait_for_the_interval_unless_a_task_or_a_peer_needs_them() {
         let publisher = Arc::new(ServicePublisher::new(0));
         let publish = |change: serde_json::Value, index| {
-            publisher.publish(Update { is_full: false, changes: vec![serde_json::from_value(change).unwrap()], index });
+            publisher.publish(Update { is_full: false, changes: vec![serde_json::from_value(change).unwrap()], index }, None);
             publisher.entry.send_replace(index);
         };
         let define = |app: &str| json!({"type": "define", "app": app, "definition": {"ports": []}});
@@ -550,7 +595,7 @@ mod tests {
         publish(&publisher, &["/a", "/b"]);
         let node = json!({"type": "set-node", "agent": "n2", "node": {"name": "n2", "address": "10.0.0.2"}});
         let changes = json!([node, {"type": "set-network", "settings": NetworkSettings::default()}]);
-        publisher.publish(Update { is_full: false, changes: serde_json::from_value(changes).unwrap(), index: 2 });
+        publisher.publish(Update { is_full: false, changes: serde_json::from_value(changes).unwrap(), index: 2 }, None);
         let (mut first, mut copy, mut interest) = (subscription(&publisher), Services::default(), Interest::default());
         for (name, apps) in [("c", 0), ("a", 1)] {
             interest.asked.insert(Topic::app(name));

@@ -2,6 +2,7 @@
 //! its response. The service may be of another release.
 
 use crate::error::{Error, cannot};
+use drover_core::model::cluster::network::Subnet;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -57,6 +58,7 @@ pub struct Refused {
 pub(crate) enum Request {
     Refresh,
     TakeRefused,
+    WantedSubnets,
     Attach { task: String, pid: u32 },
 }
 
@@ -76,6 +78,15 @@ pub fn refresh() -> Result<Status, Error> {
 /// The service does not respond, or cannot read the router's record.
 pub fn take_refused() -> Result<Vec<Refused>, Error> {
     request(&Request::TakeRefused)
+}
+
+/// Returns the subnets that the plan lacks, and to which the node's own programs have sent packets in the last seconds. The router only
+/// records them if the plan [has other nodes](crate::Plan::has_other_nodes).
+///
+/// # Errors
+/// The service does not respond, or cannot read the router's record.
+pub fn wanted_subnets() -> Result<Vec<Subnet>, Error> {
+    request(&Request::WantedSubnets)
 }
 
 /// Connects the network namespace of the process `pid` as that of the container `task` of the plan. It gets the link `eth0`.

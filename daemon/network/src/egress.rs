@@ -7,10 +7,9 @@ use crate::error::{Error, cannot};
 use crate::plan::{CLUSTER_NAMES_PORT, Plan};
 use crate::programs::{nft, run};
 use crate::refusals::REFUSE;
-use crate::table::{Set, TABLE, Table};
+use crate::table::{Set, TABLE, Table, elements_of};
 use drover_core::model::cluster::network::{Egress, NOT_PUBLIC, Subnet, is_public};
 use serde::Deserialize;
-use serde_json::Value;
 use std::net::Ipv4Addr;
 
 /// The set in which the kernel counts refused packets until they are [taken](take_refused), and the chain that refuses them.
@@ -66,7 +65,7 @@ pub(crate) fn limited_tasks(plan: &Plan) -> impl Iterator<Item = (Ipv4Addr, &Egr
 /// Only what was read is deleted, so no target is lost. Packets in between are missing from its count.
 pub(crate) fn take_refused() -> Result<Vec<(Ipv4Addr, String, u64)>, Error> {
     let listing = run("nft", &["--json", "--numeric", &format!("list set {TABLE} {REFUSED}")], "")?;
-    let elements = parse(&listing).map_err(cannot("read the refused connections"))?;
+    let elements: Vec<Element> = elements_of(&listing).map_err(cannot("read the refused connections"))?;
     let key = |(source, destination, protocol, port): Flow| format!("{source} . {destination} . {protocol} . {port}");
     let deletion = |element: &Element| format!("delete element {TABLE} {REFUSED} {{ {} }}\n", key(element.val.concat));
     nft(&elements.iter().map(deletion).collect::<String>())?;
@@ -111,12 +110,6 @@ fn keep_names_inside(table: &mut Table, plan: &Plan) {
     table.add_chain("to_cluster_names", Some("type nat hook prerouting priority -101"), vec![translate]);
     // A packet that the tracking rejects is not translated.
     table.add_chain("only_cluster_names", Some("type filter hook input priority -1"), vec![format!("{query} drop")]);
-}
-
-fn parse(listing: &str) -> serde_json::Result<Vec<Element>> {
-    let listing: Value = serde_json::from_str(listing)?;
-    let sets = listing["nftables"].as_array().into_iter().flatten().filter_map(|item| item["set"]["elem"].as_array());
-    sets.flatten().map(|item| Element::deserialize(&item["elem"])).collect()
 }
 
 fn target_of((_, address, protocol, port): Flow) -> String {

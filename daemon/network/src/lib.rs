@@ -33,7 +33,7 @@ mod task_namespaces;
 mod tunnel;
 mod warnings;
 
-pub use client::{Refused, Status, attach, refresh, take_refused};
+pub use client::{Refused, Status, attach, refresh, take_refused, wanted_subnets};
 pub use error::Error;
 pub use firewall::inspect_bridge;
 pub use guard::keep_guard;

@@ -11,13 +11,15 @@ use crate::forwarding;
 use crate::guard::{self, Guard};
 use crate::namespace::{Namespace, has_link, set};
 use crate::plan::{Apps, NODE_LINK, Plan, Protocol, ROUTER_NAMESPACE, Transport};
-use crate::programs::{ip, ip_where_possible, nft, remove_connections, run};
+use crate::programs::{ip, ip_where_possible, nft, parse_list, remove_connections, run};
+use crate::refusals;
 use crate::rules::{self, ControlGroup, UPLINK};
-use crate::surroundings::{Paths, ROUTE_PROTOCOL, Surroundings, update_paths, wanted_routes};
+use crate::surroundings::{Paths, ROUTE_PROTOCOL, Route, Surroundings, update_paths, wanted_routes};
 use crate::table::Table;
 use crate::task_links::TaskLinks;
 use crate::tunnel::{Tunnel, public_key, remove_link};
 use crate::warnings;
+use drover_core::model::cluster::network::Subnet;
 use ipnet::Ipv4Net;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -53,6 +55,8 @@ const ROUTER_SETTINGS: [(&str, &str); 10] = [
 pub(crate) struct Network {
     router: Namespace,
     layout: String,
+    /// Whether the router may have routes for another range.
+    has_former_range: bool,
     key_file: PathBuf,
     public_key: Option<String>,
     pub(crate) tunnel: Tunnel,
@@ -86,8 +90,8 @@ impl Network {
         let (path, layout) = (Path::new(ROUTER_NAMESPACE), layout(plan));
         // Unlike the router, this file outlasts a reboot.
         let (range_file, range) = (key_file.with_extension("range"), plan.range.to_string());
-        let is_new = !fs::read_to_string(&range_file).is_ok_and(|found| found == range);
-        let router = match Namespace::open(path).filter(|_| fs::read_to_string(LAYOUT).is_ok_and(|found| found == layout)) {
+        let is_new = is_new_range(plan.range, &range_file);
+        let router = match Namespace::open(path).filter(|_| range_of_router(plan).is_some()) {
             Some(router) => router,
             None => {
                 Surroundings::read()?.collision(plan.range, is_new).map_or(Ok(()), |why| Err(Error::Problem(why)))?;
@@ -104,6 +108,7 @@ impl Network {
         }
         let mut network = Self {
             tasks: TaskLinks::read(&router)?,
+            has_former_range: range_of_router(plan) != Some(plan.range),
             router,
             layout,
             key_file: key_file.to_owned(),
@@ -161,7 +166,9 @@ impl Network {
         };
         // Without the node's rules, its routes would let tasks in its own network reach every group.
         let node = self.apply_node_rules(plan).and_then(|()| self.apply_routes(plan, mtu));
-        let others = [paths, node, self.apply_transport(plan, mtu)];
+        let transport = self.apply_transport(plan, mtu);
+        let others =
+            [paths, node, transport.and_then(|()| if router.is_ok() { self.remove_former_range(plan) } else { Ok(()) })];
         let problem = self.surroundings.collision(plan.range, false).or(router.clone().err());
         let problem = problem.or(others.into_iter().find_map(Result::err).map(|error| error.to_string()));
         Status {
@@ -188,6 +195,13 @@ impl Network {
     pub(crate) fn take_refused(&mut self) -> Result<Vec<Refused>, Error> {
         self.read_record()?;
         Ok(std::mem::take(&mut self.refused))
+    }
+
+    /// See [`wanted_subnets`](crate::wanted_subnets).
+    pub(crate) fn wanted_subnets(&self, plan: &Plan) -> Result<Vec<Subnet>, Error> {
+        let mut wanted = Vec::new();
+        self.router.enter(&mut || refusals::wanted_subnets(plan).map(|subnets| wanted = subnets))?;
+        Ok(wanted)
     }
 
     /// The record has addresses, so it must be read before another task gets one of them.
@@ -298,9 +312,9 @@ impl Network {
         let removed = self.routes.keys().filter(|block| !wanted.contains_key(block));
         let changed = wanted.iter().filter(|(block, route)| self.routes.get(block) != Some(route));
         let commands = removed.map(|block| format!("route flush exact {block} protocol {ROUTE_PROTOCOL}\n"));
-        ip(&commands
-            .chain(changed.map(|(_, route)| format!("route replace {route} protocol {ROUTE_PROTOCOL}\n")))
-            .collect::<String>())?;
+        // The new routes come first: without any, packets for the range would leave the node unencrypted.
+        let added = changed.map(|(_, route)| format!("route replace {route} protocol {ROUTE_PROTOCOL}\n"));
+        ip(&added.chain(commands).collect::<String>())?;
         self.routes = wanted;
         Ok(())
     }
@@ -334,6 +348,24 @@ impl Network {
         remove_connections(&filters)
     }
 
+    /// Comes after the routes for the present range, so that no packet is lost in between.
+    fn remove_former_range(&mut self, plan: &Plan) -> Result<(), Error> {
+        if self.has_former_range {
+            let around_subnet = |route: &Route| {
+                let block = route.destination().map(|block| Subnet::around(block.addr(), block.prefix_len()))?;
+                (block.includes(plan.subnet) && ![plan.subnet, plan.range].contains(&block)).then_some(block)
+            };
+            self.router.enter(&mut || {
+                let routes: Vec<Route> = parse_list(&ip("route show\n")?)?;
+                let blocks: BTreeSet<Subnet> = routes.iter().filter_map(around_subnet).collect();
+                ip(&blocks.iter().map(|block| format!("route flush exact {block}\n")).collect::<String>()).map(drop)
+            })?;
+            fs::write(LAYOUT, &self.layout).map_err(cannot(&format!("write {LAYOUT}")))?;
+            self.has_former_range = false;
+        }
+        Ok(())
+    }
+
     /// The key is made for plain routes too, so that a change of the transport needs no further report of the node.
     fn apply_transport(&mut self, plan: &Plan, mtu: u16) -> Result<(), Error> {
         if self.public_key.is_none() {
@@ -360,6 +392,25 @@ pub(crate) fn remove() -> Result<(), Error> {
 
 fn layout(plan: &Plan) -> String {
     format!("{} {}", plan.range, plan.subnet)
+}
+
+/// Gives the plan the range of the router if the node cannot use its own, so that the rest of the plan is still applied. Returns why.
+pub(crate) fn keep_usable_range(plan: &mut Plan) -> Option<String> {
+    let former = range_of_router(plan).filter(|former| *former != plan.range)?;
+    let surroundings = Surroundings::read().map_err(|error| error.to_string());
+    let obstacle = surroundings.map_or_else(Some, |surroundings| surroundings.collision(plan.range, false))?;
+    plan.range = former;
+    Some(obstacle)
+}
+
+/// `None` unless the router has the subnet of the plan. It stays, with its tasks, when the range grows around that subnet.
+fn range_of_router(plan: &Plan) -> Option<Subnet> {
+    fs::read_to_string(LAYOUT).ok()?.strip_suffix(&format!(" {}", plan.subnet))?.parse().ok()
+}
+
+/// Whether the node has used neither this range nor one from which it has grown. `file` has the last one.
+fn is_new_range(range: Subnet, file: &Path) -> bool {
+    !fs::read_to_string(file).ok().and_then(|text| text.parse().ok()).is_some_and(|used: Subnet| used.overlaps(range))
 }
 
 fn udp_ports(plan: &Plan) -> BTreeSet<(u16, Ipv4Addr)> {

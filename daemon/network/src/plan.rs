@@ -56,7 +56,8 @@ pub struct Plan {
     pub is_behind_nat: bool,
     /// The other nodes, by their subnets.
     pub peers: BTreeMap<Subnet, Peer>,
-    /// The subnets of those peers that neither the masters nor this node reach. Their clients are refused.
+    /// The subnets of those peers that neither the masters nor this node reach, and those that it has asked for in vain. Their clients are
+    /// refused.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub lost: BTreeSet<Subnet>,
     /// The node's tasks that have an address, by a name of letters, digits and `_.-+@`. Tasks that leave the plan are disconnected.
@@ -79,6 +80,9 @@ pub struct Plan {
     /// Whether it only has the apps that the node has asked for.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_partial: bool,
+    /// Whether the cluster has nodes that are neither among the `peers` nor `lost`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_other_nodes: bool,
     /// The public addresses of the cluster's nodes, which do not count as the internet. They only matter if a task may reach that.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub public_nodes: BTreeSet<Ipv4Addr>,
@@ -256,6 +260,7 @@ mod tests {
             apps: Apps::default(),
             fenced: Apps::default(),
             is_partial: false,
+            has_other_nodes: false,
             public_nodes: BTreeSet::new(),
         }
     }

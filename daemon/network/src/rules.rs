@@ -62,7 +62,7 @@ pub(crate) fn of_router(plan: &Plan, own: &[Ipv4Addr]) -> Table {
     refusals::add_chains(&mut table);
     // The addresses of the subnet that have no task are routed there.
     forward.push(format!("oifname \"lo\" {REFUSE}"));
-    forward.push(refusals::of_missing_nodes(&mut table, plan));
+    forward.extend(refusals::of_missing_nodes(&mut table, plan));
     forward.extend(KNOWN.map(str::to_owned));
     forward.extend(apps::add_rules(&mut table, plan));
     forward.extend([
@@ -115,7 +115,7 @@ pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<St
     refusals::add_chains(&mut table);
     // Only with plain routes do the node's packets for other nodes bypass the router.
     let missing = (plan.transport == Transport::Routes).then(|| refusals::of_missing_nodes(&mut table, plan));
-    let mut output: Vec<String> = missing.into_iter().chain(unchecked(plan)).collect();
+    let mut output: Vec<String> = missing.into_iter().flatten().chain(unchecked(plan)).collect();
     output.push(format!("meta priority set {CHECKED}"));
     output.extend((1..=CONTROL_GROUP_LEVELS).rev().map(|level| format!("socket cgroupv2 level {level} vmap @tasks")));
     table.add_chain("output", Some("type filter hook output priority -110"), output);

@@ -43,6 +43,8 @@ struct Service<'a> {
     plan: Option<Plan>,
     /// Of the file that it was read from. It is kept open, so that no other file gets its inode.
     read_from: Option<File>,
+    /// Why that plan has the former range of the node, and not that of the file.
+    refused_range: Option<String>,
     network: Option<Network>,
     status: Status,
 }
@@ -62,7 +64,15 @@ pub fn serve(plan_file: &Path, key_file: &Path) -> Result<(), Error> {
         UnixListener::bind(GUARDED_SOCKET).and_then(|listener| fs::hard_link(GUARDED_SOCKET, SOCKET).map(|()| listener));
     let listener = listener.map_err(cannot(&format!("listen on {SOCKET}")))?;
     let events = events(listener)?;
-    let mut service = Service { plan_file, key_file, plan: None, read_from: None, network: None, status: Status::default() };
+    let mut service = Service {
+        plan_file,
+        key_file,
+        plan: None,
+        read_from: None,
+        refused_range: None,
+        network: None,
+        status: Status::default(),
+    };
     let mut due = Instant::now();
     loop {
         if due <= Instant::now() {
@@ -130,6 +140,10 @@ impl Service<'_> {
             Request::TakeRefused => {
                 Ok(json!(self.network.as_mut().map(Network::take_refused).transpose()?.unwrap_or_default()))
             }
+            Request::WantedSubnets => {
+                let recording = self.plan.as_ref().filter(|plan| plan.has_other_nodes).zip(self.network.as_ref());
+                Ok(json!(recording.map(|(plan, network)| network.wanted_subnets(plan)).transpose()?.unwrap_or_default()))
+            }
             other => self.execute(other).map(|()| json!(self.status)),
         });
         client.write_all(&serde_json::to_vec(&result.map_err(|error| error.to_string()))?)
@@ -154,6 +168,8 @@ impl Service<'_> {
 
     /// Heals the network, and returns how long it took to look at it.
     fn inspect(&mut self) -> Duration {
+        // The collision may have been removed.
+        self.read_from.take_if(|_| self.refused_range.is_some());
         // Requests report an invalid plan. The last valid one stays in force.
         let is_new = self.read_plan().unwrap_or(false);
         let started_at = Instant::now();
@@ -170,9 +186,10 @@ impl Service<'_> {
         if identity(file.as_ref()) == identity(self.read_from.as_ref()) {
             return Ok(false);
         }
-        let Some(plan) = Plan::read(self.plan_file)? else { return Ok(false) };
-        let is_new = self.plan.as_ref() != Some(&plan);
-        (self.plan, self.read_from) = (Some(plan), file);
+        let Some(mut plan) = Plan::read(self.plan_file)? else { return Ok(false) };
+        let refused_range = network::keep_usable_range(&mut plan);
+        let is_new = self.plan.as_ref() != Some(&plan) || self.refused_range != refused_range;
+        (self.plan, self.read_from, self.refused_range) = (Some(plan), file, refused_range);
         Ok(is_new)
     }
 
@@ -185,13 +202,14 @@ impl Service<'_> {
             return;
         }
         let network = self.network.take().filter(|network| network.fits(plan));
-        let status = match network.map_or_else(|| Network::open(plan, self.key_file), Ok) {
+        let mut status = match network.map_or_else(|| Network::open(plan, self.key_file), Ok) {
             Ok(network) => self.network.insert(network).apply(plan),
             Err(error) => {
                 let failed_tasks = plan.tasks.keys().map(|name| (name.clone(), error.to_string())).collect();
                 Status { problem: Some(error.to_string()), failed_tasks, ..Status::default() }
             }
         };
+        status.problem = self.refused_range.clone().or(status.problem);
         if status.problem != self.status.problem || status.has_router != self.status.has_router {
             eprintln!(
                 "{}",

@@ -182,7 +182,7 @@ impl Link {
 }
 
 impl Route {
-    fn destination(&self) -> Option<Ipv4Net> {
+    pub(crate) fn destination(&self) -> Option<Ipv4Net> {
         self.dst.parse().or_else(|_| format!("{}/32", self.dst).parse()).ok()
     }
 }

@@ -2,6 +2,8 @@
 
 use crate::error::Error;
 use crate::programs::nft;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
@@ -108,6 +110,13 @@ impl Table {
 /// The commands that remove the table if it exists.
 pub(crate) fn removal() -> String {
     format!("add table {TABLE}\ndelete table {TABLE}\n")
+}
+
+/// The elements of a set that rules fill, from its listing as JSON.
+pub(crate) fn elements_of<T: DeserializeOwned>(listing: &str) -> serde_json::Result<Vec<T>> {
+    let listing: Value = serde_json::from_str(listing)?;
+    let sets = listing["nftables"].as_array().into_iter().flatten().filter_map(|item| item["set"]["elem"].as_array());
+    sets.flatten().map(|item| T::deserialize(&item["elem"])).collect()
 }
 
 impl Set {

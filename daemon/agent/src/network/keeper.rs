@@ -260,7 +260,7 @@ impl Keeper {
         let new = plan(services, &self.own, tasks, &self.task_slice, self.plan.as_ref());
         let mut new = new.ok_or("the leader has sent no valid settings for it")?;
         // A node that has returned to the masters need not wait for the next probe.
-        new.lost = &self.lost & &lost_peers::suspects(services);
+        new.lost.extend(&self.lost & &lost_peers::suspects(services));
         self.conflicts = self.find_conflicts(&new).map_err(|error| format!("cannot read the ports in use: {error}"))?;
         new.tasks.retain(|name, _| !self.conflicts.contains_key(name));
         let mut taken = BTreeSet::new();

@@ -3,7 +3,8 @@
 //! The plan states [who may reach whom](Scope::may_reach) with audiences. A task belongs to its zone and to each scope around it. An address
 //! is reachable for the zone of its task, and for each scope in `reachableFrom`.
 
-use drover_core::decide::services::{InstanceState, ServiceInstance, Services};
+use super::other_nodes::has_other_nodes;
+use drover_core::decide::services::{InstanceState, ServiceInstance, ServiceNode, Services, Topic};
 use drover_core::model::cluster::network::{self, Scope};
 use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::tasks::container::PortMapping;
@@ -41,6 +42,9 @@ pub(super) fn plan(
     });
     let mut subnets = services.nodes.values().filter_map(|node| Some(node.peer.as_ref()?.subnet)).chain([subnet]);
     let control_group = |slice: &str| group_of_slice(slice).trim_start_matches('/').to_owned();
+    let has_other_nodes = has_other_nodes(services);
+    let missing = services.topics.iter().filter(|(_, exists)| !**exists).filter_map(|(topic, _)| topic.as_subnet());
+    let knows_public_nodes = services.covers(&Topic::nodes()) || services.covers(&Topic::public_nodes());
     let mut plan = Plan {
         range: settings.range,
         subnet,
@@ -51,7 +55,7 @@ pub(super) fn plan(
         mtu: settings.mtu,
         is_behind_nat: services.nodes.get(own).and_then(|node| node.peer.as_ref()?.endpoint).is_some(),
         peers: peers.collect(),
-        lost: BTreeSet::new(),
+        lost: missing.filter(|_| has_other_nodes).collect(),
         tasks: BTreeMap::new(),
         control_groups: [(control_group(task_slice), BTreeSet::new())].into(),
         reachable: BTreeMap::new(),
@@ -60,6 +64,7 @@ pub(super) fn plan(
         apps: BTreeMap::new(),
         fenced: BTreeMap::new(),
         is_partial: services.is_partial,
+        has_other_nodes,
         public_nodes: public_nodes(services, tasks),
     };
     let is_known = |task: &TaskId| previous.is_some_and(|plan| plan.tasks.contains_key(&container_name(task)));
@@ -83,10 +88,10 @@ pub(super) fn plan(
             addresses.insert(address);
             host_ports.extend(keys());
             let is_container = spec.image.is_some() && !spec.options.has_steps();
-            plan.tasks.insert(
-                container_name(task),
-                Task { address, is_container, audiences, ports, egress: spec.options.egress.clone() },
-            );
+            let mut egress = spec.options.egress.clone();
+            // An assignment does not wait for a slow copy. Until that arrives, any public address may be that of a node.
+            egress.iter_mut().for_each(|egress| egress.has_internet &= knows_public_nodes);
+            plan.tasks.insert(container_name(task), Task { address, is_container, audiences, ports, egress });
         }
     }
     for (task, spec) in tasks.iter().filter(|(_, spec)| !spec.options.downloads.is_empty()) {
@@ -123,13 +128,7 @@ fn public_nodes(services: &Services, tasks: &Tasks) -> BTreeSet<Ipv4Addr> {
     if !tasks.values().any(|spec| spec.options.egress.as_ref().is_some_and(|egress| egress.has_internet)) {
         return BTreeSet::new();
     }
-    let endpoints = services.nodes.values().filter_map(|node| Some(node.peer.as_ref()?.endpoint?.ip()));
-    let all = services.nodes.values().map(|node| node.address).chain(endpoints);
-    all.filter_map(|address| match address {
-        IpAddr::V4(address) => network::is_public(address).then_some(address),
-        IpAddr::V6(_) => None,
-    })
-    .collect()
+    services.nodes.values().flat_map(ServiceNode::public_addresses).collect()
 }
 
 fn published(mapping: &PortMapping) -> impl Iterator<Item = PublishedPort> {

@@ -15,7 +15,7 @@
 use crate::model::apps::rollout::Requests;
 use crate::model::apps::route::Route;
 use crate::model::cluster::certificate::CertificateReport;
-use crate::model::cluster::network::{NetworkSettings, Scope, Subnet};
+use crate::model::cluster::network::{NetworkSettings, Scope, Subnet, is_public};
 use crate::model::ids::{AgentId, AppId, TaskId};
 use crate::model::table::Table;
 use crate::model::time::Timestamp;
@@ -25,8 +25,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+mod circles;
 mod holds;
 pub mod labels;
+mod part;
 mod parts;
 mod ports;
 mod reroutes;
@@ -38,8 +40,10 @@ mod topic;
 mod tracker;
 mod versions;
 
+pub use circles::Holdings;
 pub use holds::{HOLD_MAX, Holds};
-pub use parts::{Part, Parts};
+pub use part::Part;
+pub use parts::Parts;
 pub(crate) use ports::kept_service_ports;
 pub use ports::{host_ports, renamed_port};
 pub use resolv_conf::resolv_conf;
@@ -56,7 +60,7 @@ pub use versions::{Served, Way, Ways, served};
 pub struct Services {
     /// All apps. A deleted one stays, with an empty definition, until its instances have terminated.
     pub apps: BTreeMap<AppId, Arc<Service>>,
-    /// All nodes that have reported an address.
+    /// All nodes that have reported an address. A partial copy only has all if it [covers](Self::covers) [`Topic::nodes`].
     #[serde(default)]
     pub nodes: Arc<BTreeMap<AgentId, ServiceNode>>,
     /// Address of the leading master. Each node determines it itself; masters do not send it.
@@ -87,7 +91,8 @@ pub struct Services {
     /// Whether this copy only has what its node uses.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_partial: bool,
-    /// The topics for which its node has asked, and whether the cluster has anything for each. The copy is complete for them.
+    /// The topics for which its node has asked, and the lists of nodes that it needs. Each says whether the cluster has anything for it,
+    /// and the copy is complete for them.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub topics: Table<Topic, bool>,
 }
@@ -624,6 +629,17 @@ impl Services {
             ServiceChange::RemoveParts { parts } => self.remove_parts(&parts),
             ServiceChange::Unknown => {}
         }
+    }
+}
+
+impl ServiceNode {
+    /// Its public addresses of IPv4, also that in front of a NAT. They do not count as the internet for `egress`.
+    pub fn public_addresses(&self) -> impl Iterator<Item = Ipv4Addr> {
+        let endpoint = self.peer.as_ref().and_then(|peer| peer.endpoint).map(|endpoint| endpoint.ip());
+        [self.address].into_iter().chain(endpoint).filter_map(|address| match address {
+            IpAddr::V4(address) => is_public(address).then_some(address),
+            IpAddr::V6(_) => None,
+        })
     }
 }
 

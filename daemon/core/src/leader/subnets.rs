@@ -2,6 +2,7 @@
 //! able agent a subnet.
 
 use super::changes::Changes;
+use crate::decide::network_range;
 use crate::model::cluster::agent::Agent;
 use crate::model::cluster::feature::Feature;
 use crate::model::cluster::network::{NetworkSettings, Numbers};
@@ -34,7 +35,7 @@ impl Subnets {
         commands.extend((state.network != Some(settings)).then_some(Command::SetNetwork { settings, at }));
         let is_able = |agent: &Agent| agent.info.network.is_some();
         let (all, unused): (BTreeSet<AgentId>, _);
-        let (waiting, numbers) = if state.network.is_some_and(|current| current.has_same_subnets(&settings)) {
+        let (waiting, numbers) = if state.keeps_addresses(&settings) {
             (&self.waiting, &*state.subnet_numbers)
         } else {
             all = state.agents.values().filter(|agent| is_able(agent)).map(|agent| agent.info.id.clone()).collect();
@@ -42,12 +43,14 @@ impl Subnets {
             (&all, &unused)
         };
         let count = state.nodes_max(&settings);
-        let assign = |(agent, index): (&AgentId, u32)| Command::AssignSubnet {
+        let reserved = state.reserved_range(&settings);
+        let free = numbers.free(settings.subnet_count()).map(|index| settings.subnet(index));
+        let free = free.filter(|subnet| reserved.is_none_or(|range| !range.overlaps(*subnet)));
+        commands.extend(waiting.iter().zip(free).map(|(agent, subnet)| Command::AssignSubnet {
             agent: agent.clone(),
-            subnet: settings.subnet(index),
+            subnet,
             at,
-        };
-        commands.extend(waiting.iter().zip(numbers.free(count)).map(assign));
+        }));
         let left_out = waiting.len().saturating_sub(count.saturating_sub(numbers.used()) as usize);
         if left_out > 0 {
             self.warnings.push(format!(
@@ -74,15 +77,12 @@ impl Subnets {
                 false => self.waiting.remove(id),
             };
         }
-        if current.has_same_subnets(&self.configured) || !state.has_task_addresses() {
-            return Some(self.configured);
-        }
+        let (settings, obstacle) = network_range::settings(state, &current, &self.configured);
         let NetworkSettings { range, node_prefix, .. } = current;
-        self.warnings.push(format!(
-            "the cluster network keeps the range {range} and node_prefix {node_prefix} while tasks have addresses in it: stop them, \
-             or restore these values in [master.network]"
-        ));
-        Some(NetworkSettings { range, node_prefix, ..self.configured })
+        self.warnings.extend(obstacle.map(|obstacle| {
+            format!("the cluster network keeps the range {range} and node_prefix {node_prefix} in spite of [master.network]: {obstacle}")
+        }));
+        Some(settings)
     }
 }
 

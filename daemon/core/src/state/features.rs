@@ -79,6 +79,7 @@ impl Command {
                 }
                 _ => Feature::Volumes,
             }),
+            Self::SetNetwork { settings, .. } if settings.first_range.is_some() => used.add(Feature::GrownNetworks),
             Self::SetNetwork { .. } | Self::AssignSubnet { .. } => used.add(Feature::ClusterNetwork),
             Self::ChangeRehearsal { .. } => used.add(Feature::Rehearsals),
             Self::ChangeKeys { .. } => used.add(Feature::Rotations),

@@ -131,6 +131,7 @@ fn network(reader: &mut Reader<'_>) -> NetworkSettings {
         }),
         port: reader.value("port", default.port.into(), count(1..=65_535)) as u16,
         mtu: reader.optional("mtu", count(576..=9000)).map(|mtu| mtu as u16),
+        first_range: None,
     };
     settings.check().into_iter().for_each(|why| reader.error("range", why));
     settings

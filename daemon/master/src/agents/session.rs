@@ -1,7 +1,7 @@
 //! The session of an agent: receives its messages, and sends it assignments and services when they change.
 
 use super::executors::ExecutorEvent;
-use super::used_services::{self, UsedServices};
+use super::used_services::UsedServices;
 use super::{Agents, Contact, SESSIONS_MAX, SessionHandle, ToAgent, status, usage};
 use crate::frameworks::Frameworks;
 use crate::rush::RUSH_AGENTS;
@@ -9,11 +9,11 @@ use crate::services::{EncodedUpdate, ServiceSubscription, ServiceWatcher, Unconf
 use crate::{clock, metrics};
 use drover_api::agent::{
     AgentMessage, EncodedChanges, EncodedServices, MasterMessage, NoSharedProtocol, NodeQuery, NodeReply, NotLeader, Protocols,
-    TERM_HEADER,
+    TERM_HEADER, deflate_line,
 };
 use drover_api::drover as api;
 use drover_consensus::Consensus;
-use drover_core::decide::services::ServiceChange;
+use drover_core::decide::services::{Interest, Part, ServiceChange};
 use drover_core::leader::adoption;
 use drover_core::leader::edges::next_revision;
 use drover_core::leader::session::{self, SessionEffect, SessionInput, SessionOutput};
@@ -79,6 +79,7 @@ impl Agents {
             protocol: Protocols::ours().oldest,
             claims_edge: false,
             serves_versions: false,
+            can_inflate: false,
             services: ServiceFeed::None,
             used_services: None,
             unsent_services: VecDeque::new(),
@@ -99,6 +100,9 @@ impl Agents {
         let mut response = Response::new(interruptible(messages, |message, to| {
             let before = to.len();
             write_line(&message, to);
+            if let ToAgent::Services { is_deflated: true, .. } = message {
+                deflate_line(to, before);
+            }
             metrics::SENT_BYTES.add([], (to.len() - before) as u64);
         }));
         if consensus.read(Self::ask_for_successor) {
@@ -160,6 +164,8 @@ struct Session {
     claims_edge: bool,
     /// Whether it has [`Ability::RouteVersions`].
     serves_versions: bool,
+    /// Whether it has [`Ability::LargeNetworks`].
+    can_inflate: bool,
     services: ServiceFeed,
     /// `None` for an agent of an earlier release, which gets all.
     used_services: Option<UsedServices>,
@@ -333,7 +339,8 @@ impl Session {
                     let is_last = self.unsent_services.is_empty();
                     let unconfirmed = if is_last && !self.confirms_services { self.unconfirmed.take() } else { None };
                     let permit = permit.expect("the semaphore is never closed");
-                    self.send(ToAgent::Services { message, _queued: permit, _unconfirmed: unconfirmed })
+                    let is_deflated = self.can_inflate && !self.claims_edge;
+                    self.send(ToAgent::Services { message, is_deflated, _queued: permit, _unconfirmed: unconfirmed })
                 }
                 () = &mut superseded => Err(CloseReason::Superseded),
                 () = &mut deposed => Err(session::SessionError::NotLeader.into()),
@@ -368,7 +375,7 @@ impl Session {
         used.update(subscription, || {
             let agent = self.logic.agent();
             let is_of_master = self.consensus.members().iter().any(|master| is_agent_of(agent.as_str(), master.id));
-            self.consensus.read(|state| used_services::needed(state, agent, self.subnet.is_some(), is_of_master))
+            self.consensus.read(|state| Interest::needed_by(state, agent, is_of_master))
         });
         // The request makes the agent discard an incomplete update.
         if !self.unsent_services.is_empty() || std::mem::replace(&mut used.is_requested, true) {
@@ -423,6 +430,9 @@ impl Session {
         self.follow_admission();
         if matches!(self.services, ServiceFeed::Deferred) && self.subnet.is_some() {
             self.services = self.subscribe();
+        }
+        if let ServiceFeed::Subscription(subscription) = &mut self.services {
+            subscription.set_subnet(self.subnet);
         }
         self.follow_used_services()?;
         if let Some(index) = self.services_entry
@@ -484,6 +494,7 @@ impl Session {
         // Kill requests and the reuse of ports wait only for edges.
         if let ServiceFeed::Edge(_) = self.services {
             self.agents.update_edges(|edges| edges.sent(self.logic.agent(), self.number, self.revision, index));
+            self.agents.service_publisher.set_held(self.subnet, || [Part::all_nodes()].into());
         }
     }
 
@@ -571,7 +582,7 @@ impl Session {
             } => {
                 (gets_services, can_reply, listed) = (follows_services || info.is_edge, answers_queries, directories);
                 (self.confirms_services, self.claims_edge) = (confirms_services, info.is_edge);
-                self.serves_versions = info.can(Ability::RouteVersions);
+                (self.serves_versions, self.can_inflate) = (info.can(Ability::RouteVersions), info.can(Ability::LargeNetworks));
                 if lists_services {
                     self.used_services.get_or_insert_default();
                 }

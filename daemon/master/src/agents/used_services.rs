@@ -2,9 +2,6 @@
 
 use crate::services::ServiceSubscription;
 use drover_core::decide::services::{Interest, Topic};
-use drover_core::model::cluster::network::Scope;
-use drover_core::model::ids::AgentId;
-use drover_core::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -46,14 +43,6 @@ impl UsedServices {
         self.kept.extend(needed.into_iter().map(|topic| (topic, None)));
         self.kept.keys().cloned().collect()
     }
-}
-
-/// On the cluster network, a node needs what its tasks may reach. It also needs all nodes, because any may connect to these tasks.
-/// The agent of a cluster's only master finds its own address by the route to another node.
-pub(super) fn needed(state: &ClusterState, agent: &AgentId, is_on_network: bool, is_of_master: bool) -> BTreeSet<Topic> {
-    let tasks = state.tasks_of_agent(agent).take_while(|_| is_on_network);
-    let scopes: BTreeSet<Scope> = tasks.map(|task| task.spec.network_scope()).collect();
-    scopes.iter().flat_map(Topic::reached_by).chain((is_on_network || is_of_master).then(Topic::nodes)).collect()
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use super::problem_list::{Kind, Problems, warning};
 use super::words::sentence;
 use drover_api::drover::{ApiVersion, Network, NetworkNode, Severity, SubjectKind, Warning};
+use drover_core::decide::network_range;
 use drover_core::model::cluster::agent::Agent;
 use drover_core::model::cluster::feature::Feature;
 use drover_core::model::cluster::network::{NetworkSettings, NoAddress, Transport};
@@ -60,7 +61,7 @@ pub(crate) fn network_warnings(state: &ClusterState, configured: &NetworkSetting
 
 pub(super) fn add(state: &ClusterState, configured: &NetworkSettings, problems: &mut Problems) {
     let Some(settings) = state.network_settings() else { return };
-    if !settings.has_same_subnets(configured) && state.has_task_addresses() {
+    if let (_, Some(obstacle)) = network_range::settings(state, settings, configured) {
         let message =
             format!("the cluster network keeps the range {} with node_prefix {}", settings.range, settings.node_prefix);
         problems.add_named(
@@ -71,7 +72,7 @@ pub(super) fn add(state: &ClusterState, configured: &NetworkSettings, problems: 
                     "[master.network] has {} with node_prefix {}.",
                     configured.range, configured.node_prefix
                 )),
-                next: Some("That applies when no task has an address. Stop these tasks, or restore the setting.".to_owned()),
+                next: Some(format!("That does not apply, because {obstacle}.")),
                 remedy: Some("drover network".to_owned()),
                 ..warning(SubjectKind::Cluster, "", Severity::Warning, message)
             },
@@ -92,7 +93,10 @@ pub(super) fn add(state: &ClusterState, configured: &NetworkSettings, problems: 
             "app addresses",
             Warning {
                 because: Some(because),
-                next: Some("Their names list the instances, until [master.network] has a larger range.".to_owned()),
+                next: Some(
+                    "Their names list the instances, until the network is renumbered with a larger range in [master.network]."
+                        .to_owned(),
+                ),
                 remedy: Some("drover network".to_owned()),
                 ..warning(SubjectKind::Cluster, "", Severity::Warning, message)
             },

@@ -159,6 +159,7 @@ impl Node {
             apps: BTreeMap::new(),
             fenced: BTreeMap::new(),
             is_partial: false,
+            has_other_nodes: false,
             public_nodes: BTreeSet::new(),
         };
         let mut node =

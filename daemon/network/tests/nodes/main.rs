@@ -2,6 +2,7 @@
 
 mod apps;
 mod egress;
+mod growth;
 mod lab;
 mod namespaces;
 mod refusals;

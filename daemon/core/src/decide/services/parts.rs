@@ -1,29 +1,16 @@
 //! The services as the leader has them for its nodes: encoded once, divided into parts, and indexed by [topic](Topic).
 //!
-//! A part is an app, the tasks of a job or a role, the edges, a share of the other nodes, or the settings. A node has a part either
-//! whole or not at all. Its digest depends only on its content, so a new leader can tell which parts of a node are outdated.
+//! A part is an app, the tasks of a job or a role, a node, or the settings. A node has a part either whole or not at all.
 //! A node's copy also states for which topics it is complete, so the node can tell a missing name from a name that it was not sent.
 
+use super::circles::{Circle, Circles, Holdings};
+use super::part::{Encoded, Part};
 use super::topic::{Topic, dns_name, node_name};
-use super::{ServiceChange, ServiceNode, Services};
-use crate::model::cluster::network::Scope;
+use super::{ServiceChange, Services};
+use crate::model::cluster::network::{NetworkSettings, Scope, Subnet};
 use crate::model::ids::{AgentId, AppId, TaskId};
-use crate::model::json;
 use crate::model::table::Table;
 use itertools::Itertools;
-use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
-use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::sync::Arc;
-
-/// With 10,000 nodes, each of their parts has about 30 KB.
-const NODE_PARTS: u64 = 64;
-
-/// The name of a part.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Part(Arc<str>);
 
 /// What a change sets or removes. An app comes before its instances.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,11 +23,7 @@ pub(super) enum Key {
     Address(TaskId),
 }
 
-/// A change as a list of JSON.
-#[derive(Debug, Clone)]
-pub(super) struct Encoded(pub(super) Arc<RawValue>);
-
-/// The content of a part. The digest comes first, so that most comparisons end there.
+/// The content of a part that is no node. The digest comes first, so that most comparisons end there.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Content {
     pub(super) digest: u64,
@@ -51,41 +34,23 @@ pub(super) struct Content {
 #[derive(Debug, Clone, Default)]
 pub struct Parts {
     pub(super) contents: Table<Part, Content>,
-    /// The part and the topics of each entry.
-    places: Table<Key, (Part, Vec<Topic>)>,
+    pub(super) circles: Circles,
+    pub(super) network: Option<NetworkSettings>,
+    entries: Table<Key, Entry>,
     /// How many entries of a part have a topic.
     index: Table<(Topic, Part), usize>,
+    /// The size of all entries, and of those that are nodes.
     bytes: u64,
-    nodes: u64,
+    node_bytes: u64,
 }
 
-impl Part {
-    /// Every node has it.
-    pub(super) fn settings() -> Self {
-        Self::default()
-    }
-
-    fn of_scope(scope: &str) -> Self {
-        Self(scope.into())
-    }
-
-    fn of_node(agent: &AgentId, node: &ServiceNode) -> Self {
-        Self(if node.is_edge { "edges".into() } else { format!("nodes-{}", hash(agent.as_str()) % NODE_PARTS).into() })
-    }
-
-    /// `None`: the change removes something, or is for one node.
-    fn of(change: &ServiceChange) -> Option<Self> {
-        use ServiceChange as C;
-        match change {
-            C::Define { app, .. } | C::SetInstance { app, .. } | C::SetName { app, name: Some(_) } => {
-                Some(Self::of_scope(app.as_str()))
-            }
-            C::SetAddress { address: Some(address), .. } => Some(Self::of_scope(address.scope.as_str())),
-            C::SetNode { agent, node } => Some(Self::of_node(agent, node)),
-            C::SetNetwork { settings: Some(_) } | C::SetThumbprint { .. } | C::SetCertificate { .. } => Some(Self::settings()),
-            _ => None,
-        }
-    }
+#[derive(Debug, Clone)]
+struct Entry {
+    encoded: Encoded,
+    part: Part,
+    topics: Vec<Topic>,
+    /// That of a node, or that in which a task has its address.
+    subnet: Option<Subnet>,
 }
 
 impl Key {
@@ -114,48 +79,56 @@ impl Key {
     }
 }
 
-impl Encoded {
-    pub(super) fn of(change: &ServiceChange) -> Self {
-        Self(json::to_raw_value(&[change]).into())
-    }
-}
-
-impl PartialEq for Encoded {
-    fn eq(&self, other: &Self) -> bool {
-        self.0.get() == other.0.get()
-    }
-}
-
-impl Eq for Encoded {}
-
 impl Parts {
-    /// Returns whether the change has had an effect.
+    /// Returns whether the change has had an effect. The settings of the network must come before the addresses in it.
     pub fn apply(&mut self, change: &ServiceChange) -> bool {
         let Some(key) = Key::of(change) else { return false };
-        if let ServiceChange::Remove { app } = change {
-            let keys = self.contents.get(&Part::of_scope(app.as_str())).into_iter().flat_map(|content| content.entries.keys());
-            for instance in keys.filter(|key| matches!(key, Key::Instance(..))).cloned().collect_vec() {
-                self.remove(&instance);
+        match change {
+            ServiceChange::SetNetwork { settings } => self.network = *settings,
+            ServiceChange::Remove { app } => {
+                let content = self.contents.get(&Part::of_scope(app.as_str()));
+                let keys = content.into_iter().flat_map(|content| content.entries.keys());
+                for instance in keys.filter(|key| matches!(key, Key::Instance(..))).cloned().collect_vec() {
+                    self.remove(&instance);
+                }
             }
+            _ => {}
         }
         let Some(part) = Part::of(change) else { return self.remove(&key) };
         let encoded = Encoded::of(change);
-        if self.contents.get(&part).and_then(|content| content.entries.get(&key)) == Some(&encoded) {
+        if self.entries.get(&key).is_some_and(|entry| entry.encoded == encoded) {
             return false;
         }
+        let (part, subnet) = match change {
+            ServiceChange::SetNode { agent, node } => (Part::of_node(agent), node.peer.as_ref().map(|peer| peer.subnet)),
+            ServiceChange::SetAddress { address: Some(task), .. } => {
+                (part, self.network.map(|settings| Subnet::around(task.address, settings.node_prefix)))
+            }
+            _ => (part, None),
+        };
         self.remove(&key);
-        self.insert(key, part, topics(change), encoded);
+        self.insert(key, Entry { encoded, part, topics: topics(change), subnet });
         true
+    }
+
+    /// Makes each node known to the hosts of the parts that it holds. Returns whether that has changed.
+    pub fn set_holdings(&mut self, holdings: &Holdings) -> bool {
+        self.circles.set_holdings(holdings)
     }
 
     /// Whether the cluster network is in use.
     pub fn has_network(&self) -> bool {
-        self.places.contains_key(&Key::Network)
+        self.network.is_some()
     }
 
     /// The size of a whole copy for each node, in bytes.
     pub(super) fn whole_copies(&self) -> u64 {
-        self.bytes * self.nodes
+        self.bytes * self.node_count()
+    }
+
+    /// The size of a list of all nodes for each node, in bytes.
+    pub(super) fn whole_node_lists(&self) -> u64 {
+        self.node_bytes * self.node_count()
     }
 
     pub(super) fn with_topic<'a>(&'a self, topic: &'a Topic) -> impl Iterator<Item = &'a Part> {
@@ -163,35 +136,55 @@ impl Parts {
         from_first.map_while(move |((found, part), _)| (found == topic).then_some(part))
     }
 
-    fn insert(&mut self, key: Key, part: Part, topics: Vec<Topic>, encoded: Encoded) {
-        for topic in &topics {
+    /// See [`Part::share`].
+    pub(super) fn share_of(&self, agent: &AgentId) -> Part {
+        Part::share(agent, self.index.contains_key(&(Topic::edges(), Part::of_node(agent))))
+    }
+
+    fn node_count(&self) -> u64 {
+        self.circles.get(&Circle::All).map_or(0, |nodes| nodes.len() as u64)
+    }
+
+    fn insert(&mut self, key: Key, entry: Entry) {
+        let Entry { encoded, part, topics, subnet } = &entry;
+        for topic in topics {
             *self.index.get_or_insert_with((topic.clone(), part.clone()), || 0) += 1;
         }
         self.bytes += encoded.0.get().len() as u64;
-        self.nodes += u64::from(matches!(key, Key::Node(_)));
-        let content = self.contents.get_or_insert_with(part.clone(), Content::default);
-        content.digest ^= hash(encoded.0.get());
-        content.entries.insert(key.clone(), encoded);
-        self.places.insert(key, (part, topics));
+        if let Key::Node(agent) = &key {
+            self.node_bytes += encoded.0.get().len() as u64;
+            self.circles.set_node(agent, *subnet, Some(encoded));
+        } else {
+            let content = self.contents.get_or_insert_with(part.clone(), Content::default);
+            content.digest ^= encoded.digest();
+            content.entries.insert(key.clone(), encoded.clone());
+            subnet.iter().for_each(|subnet| self.circles.count(*subnet, Circle::Hosts(part.clone()), true));
+        }
+        self.entries.insert(key, entry);
     }
 
     fn remove(&mut self, key: &Key) -> bool {
-        let Some(place) = self.places.remove(key) else { return false };
-        let (part, topics) = &*place;
+        let Some(entry) = self.entries.remove(key) else { return false };
+        let Entry { encoded, part, topics, subnet } = &*entry;
         for listed in topics.iter().map(|topic| (topic.clone(), part.clone())) {
             match self.index[&listed] {
                 1 => self.index.remove(&listed),
                 count => self.index.insert(listed, count - 1),
             };
         }
+        self.bytes -= encoded.0.get().len() as u64;
+        if let Key::Node(agent) = key {
+            self.node_bytes -= encoded.0.get().len() as u64;
+            self.circles.set_node(agent, *subnet, None);
+            return true;
+        }
         let content = self.contents.get_known_mut(part).expect("`insert` has made the part");
-        let encoded = content.entries.remove(key).expect("`insert` has made the entry");
-        content.digest ^= hash(encoded.0.get());
+        content.entries.remove(key);
+        content.digest ^= encoded.digest();
         if content.entries.is_empty() {
             self.contents.remove(part);
         }
-        self.bytes -= encoded.0.get().len() as u64;
-        self.nodes -= u64::from(matches!(key, Key::Node(_)));
+        subnet.iter().for_each(|subnet| self.circles.count(*subnet, Circle::Hosts(part.clone()), false));
         true
     }
 }
@@ -201,25 +194,6 @@ impl From<&Services> for Parts {
         let mut parts = Self::default();
         Services::default().changes_to(services).iter().for_each(|change| _ = parts.apply(change));
         parts
-    }
-}
-
-impl Services {
-    pub(super) fn digests(&self) -> BTreeMap<Part, u64> {
-        let mut digests = BTreeMap::new();
-        for change in Self::default().changes_to(self) {
-            if let Some(part) = Part::of(&change) {
-                *digests.entry(part).or_default() ^= hash(Encoded::of(&change).0.get());
-            }
-        }
-        digests
-    }
-
-    pub(super) fn remove_parts(&mut self, parts: &BTreeSet<Part>) {
-        let kept = |change: &ServiceChange| Part::of(change).is_none_or(|part| !parts.contains(&part));
-        let changes = Self::default().changes_to(self);
-        *self = Self { leader: self.leader, ..Self::default() };
-        changes.into_iter().filter(kept).for_each(|change| self.apply(change));
     }
 }
 
@@ -236,13 +210,10 @@ fn topics(change: &ServiceChange) -> Vec<Topic> {
         ServiceChange::SetNode { agent, node } => {
             let own = [Topic::nodes(), Topic::agent(agent), Topic::node_at(node.address)];
             let names = Topic::of_name(Topic::node, &node_name(&node.name));
-            own.into_iter().chain(names).chain(node.is_edge.then(Topic::edges)).collect()
+            let subnet = node.peer.as_ref().map(|peer| Topic::subnet(peer.subnet));
+            let public = node.public_addresses().next().map(|_| Topic::public_nodes());
+            own.into_iter().chain(names).chain(subnet).chain(public).chain(node.is_edge.then(Topic::edges)).collect()
         }
         _ => Vec::new(),
     }
-}
-
-/// If a node's program has another function, its digests differ, and it gets those parts again.
-fn hash(text: &str) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::default().hash_one(text)
 }

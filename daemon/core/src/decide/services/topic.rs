@@ -1,6 +1,6 @@
 //! What a node can use of the services. In a large cluster it only gets the [parts](super::Parts) with its topics.
 
-use crate::model::cluster::network::Scope;
+use crate::model::cluster::network::{Scope, Subnet};
 use crate::model::ids::{AgentId, AppId};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
@@ -13,6 +13,9 @@ const LABEL_BYTES_MAX: usize = 63;
 
 /// Starts a topic that selects no part.
 const BELOW: &str = "below";
+
+/// The kind of [`Topic::subnet`].
+const SUBNET: &str = "subnet";
 
 /// A kind and a name. It is text, so a leader accepts the kinds of later releases, and finds nothing for them.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -68,6 +71,21 @@ impl Topic {
     /// The task with this address on the cluster network.
     pub fn task_at(address: IpAddr) -> Self {
         Self::new("task-at", address)
+    }
+
+    /// The node with this subnet of the cluster network.
+    pub fn subnet(subnet: Subnet) -> Self {
+        Self::new(SUBNET, subnet)
+    }
+
+    /// Reverses [`Topic::subnet`].
+    pub fn as_subnet(&self) -> Option<Subnet> {
+        self.0.strip_prefix(SUBNET)?.strip_prefix(':')?.parse().ok()
+    }
+
+    /// The nodes with a [public address](super::ServiceNode::public_addresses).
+    pub fn public_nodes() -> Self {
+        Self::new("all", "public")
     }
 
     /// All nodes.

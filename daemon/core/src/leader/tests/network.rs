@@ -253,6 +253,68 @@ fn the_range_only_changes_while_no_task_has_an_address() {
 }
 
 #[test]
+fn a_range_grows_under_its_tasks_once_the_cluster_and_its_nodes_support_that() {
+    use crate::state::ClusterVersion;
+    let mut sim = cluster(&["a1", "b1", "c1"]);
+    sim.state.version = ClusterVersion(13);
+    sim.scheduler.set_network(small("10.9.0.64/26"));
+    run(&mut sim, "/web", 1);
+    join(&mut sim, "d1");
+    admit(&mut sim, "c1", |info| info.address = Some([10, 9, 0, 200].into()));
+    admit(&mut sim, "a1", |info| _ = info.abilities.remove(Ability::LargeNetworks.as_str()));
+    let kept = |sim: &Sim| (hosts_of(sim, "/web"), address_of_app(sim, "/web"), sim.state.subnet_of(&AgentId::new("c1")));
+    let (before, configure) = (kept(&sim), |sim: &mut Sim, range: &str, warning: &str| {
+        sim.scheduler.set_network(small(range));
+        sim.settle();
+        let warnings = sim.scheduler.network_warnings().join("\n");
+        assert!(warnings.contains(warning) && warnings.is_empty() == warning.is_empty(), "{warnings}");
+        (sim.state.network.unwrap().range.to_string(), sim.state.subnet_of(&AgentId::new("d1")))
+    });
+    let full = ("10.9.0.64/26".to_owned(), None);
+    assert_eq!(configure(&mut sim, "10.9.0.0/25", "cluster version is too old"), full);
+    assert_eq!(sim.apply(Command::RaiseVersion { to: ClusterVersion(14), at: sim.now }).result, Ok(()));
+    assert_eq!(configure(&mut sim, "10.9.0.0/25", "node a1 is too old"), full);
+    admit(&mut sim, "a1", |info| info.abilities = Ability::names_of_this_release());
+    assert_eq!(configure(&mut sim, "10.9.0.0/24", "node c1 has its own address 10.9.0.200"), full);
+
+    // The subnet of the apps is skipped.
+    let grown = ("10.9.0.0/25".to_owned(), Some(subnet("10.9.0.0/28")));
+    assert_eq!(configure(&mut sim, "10.9.0.0/25", ""), grown);
+    assert_eq!((kept(&sim), sim.state.nodes_max(&sim.state.network.unwrap())), (before.clone(), 7));
+    assert_eq!(configure(&mut sim, "10.9.0.64/26", "addresses that would change"), grown);
+    assert_eq!(sim.apply(Command::RemoveAgent { agent: AgentId::new("d1"), at: sim.now }).result, Ok(()));
+    assert_eq!(configure(&mut sim, "10.9.0.64/26", ""), full);
+    assert_eq!(kept(&sim), before);
+}
+
+#[test]
+fn a_new_leader_expects_what_the_nodes_hold_before_they_have_connected() {
+    use crate::decide::services::{Holdings, Interest, Parts, Selection, ServiceChange, Tracker};
+    let hosts = ["a1", "b1", "c1"];
+    let mut sim = cluster(&hosts);
+    sim.scheduler.set_network(small("10.9.0.0/25"));
+    for (host, number) in hosts.into_iter().zip(1..) {
+        admit(&mut sim, host, |info| {
+            (info.address, info.abilities) = (Some([192, 0, 2, number].into()), Ability::names_of_this_release());
+            info.network = Some(NodeNetwork { public_key: Some(host.to_owned()), ..NodeNetwork::default() });
+        });
+    }
+    run(&mut sim, "/web", 1);
+    let target = sim.state.tasks.values().next().unwrap().agent.clone();
+    let old = hosts.into_iter().find(|host| *host != target.as_str()).unwrap();
+    admit(&mut sim, old, |info| info.abilities.clear());
+
+    let mut parts = Parts::from(Tracker::new(&sim.state, sim.now).services());
+    parts.set_holdings(&Holdings::expected(&sim.state, &parts, &|_| false, 0));
+    let interest = Interest { needed: Interest::needed_by(&sim.state, &target, false), ..Interest::default() };
+    let (none, subnet) = (Selection::default(), sim.state.subnet_of(&target));
+    let selection = none.next(&parts, Some(&interest), subnet, 0);
+    let changes = selection.changes_since(&none).flat_map(|list| serde_json::from_str::<Vec<_>>(list.get()).unwrap());
+    let nodes = changes.filter_map(|change| if let ServiceChange::SetNode { agent, .. } = change { Some(agent) } else { None });
+    assert_eq!(nodes.collect::<BTreeSet<_>>(), [target, AgentId::new(old)].into());
+}
+
+#[test]
 fn outdated_subnets_and_addresses_are_rejected() {
     let mut sim = cluster(&["a1"]);
     run(&mut sim, "/web", 1);

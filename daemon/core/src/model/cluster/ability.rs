@@ -88,6 +88,9 @@ pub enum Ability {
     Sidecars,
     /// It connects tasks to the [cluster network](crate::model::cluster::network).
     ClusterNetwork,
+    /// It asks for the peers that it lacks, reads compressed services, and keeps its tasks connected when the range of that network grows.
+    /// No task needs this.
+    LargeNetworks,
     /// It limits what those tasks reach outside that network.
     Egress,
     /// It sends heartbeats while it is busy, and announces that it stops. No task needs this: the leader waits less long for such an agent.
@@ -122,7 +125,7 @@ macro_rules! named {
     };
 }
 
-named!(Egress "egress", PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", LocalCopies "local-copies", Backups "backups", SafeRepositories "safe-repositories", BackupParts "backup-parts", Rotations "rotations", RegistrySettings "registry-settings", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", RouteVersions "route-versions", PortChecks "port-checks", ConfirmedSettling "confirmed-settling", WriteLeases "write-leases", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
+named!(Egress "egress", LargeNetworks "large-networks", PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", LocalCopies "local-copies", Backups "backups", SafeRepositories "safe-repositories", BackupParts "backup-parts", Rotations "rotations", RegistrySettings "registry-settings", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", RouteVersions "route-versions", PortChecks "port-checks", ConfirmedSettling "confirmed-settling", WriteLeases "write-leases", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -170,6 +173,7 @@ impl fmt::Display for Ability {
             Self::SharedDirectories => ("volumes without an image", "them"),
             Self::ExecutorImages => ("executors in images", "them"),
             Self::Egress => ("egress", "it"),
+            Self::LargeNetworks => ("large networks", "them"),
             Self::Downloads => ("downloads", "them"),
             Self::StatusChecks => ("check", "it"),
             Self::Terminals => ("tty", "it"),

@@ -160,6 +160,8 @@ pub enum Feature {
     Repairs,
     /// The cluster's private network.
     ClusterNetwork,
+    /// Its range can grow while tasks have addresses.
+    GrownNetworks,
     /// `egress`, and clusters that are sealed.
     Egress,
     /// Apps on that network have addresses of their own.
@@ -305,7 +307,7 @@ impl Feature {
             EmptyVolumes | Spreading | AppPriorities => 14,
             BridgeSizes => 13,
             Failovers => 14,
-            Egress => 14,
+            Egress | GrownNetworks => 14,
             PendingJobs => 14,
             Configurations => 14,
             OwnDependencies | NamedDefaults | PathsInFiles => 14,

@@ -14,11 +14,15 @@ use std::sync::Arc;
 impl ClusterState {
     /// How many nodes can get a subnet with these settings.
     pub fn nodes_max(&self, settings: &NetworkSettings) -> u32 {
-        let is_current = self.network.is_some_and(|current| current.has_same_subnets(settings));
-        let is_reserved = if is_current { self.app_range.is_some() } else { self.has(Feature::AppAddresses) };
-        let first =
-            settings.app_range().filter(|_| is_reserved).map(|range| Subnet::around(range.address(), settings.node_prefix));
-        first.and_then(|first| settings.subnet_index(first)).unwrap_or(settings.subnet_count())
+        settings.subnet_count() - self.reserved_range(settings).map_or(0, |range| settings.subnets_in(range))
+    }
+
+    /// The part of the range in which no node gets a subnet with these settings.
+    pub(crate) fn reserved_range(&self, settings: &NetworkSettings) -> Option<Subnet> {
+        let has_one = |current: &NetworkSettings| current.has_same_subnets(settings) && current.app_range().is_some();
+        let is_reserved =
+            if self.network.as_ref().is_some_and(has_one) { self.app_range.is_some() } else { self.has(Feature::AppAddresses) };
+        settings.app_range().filter(|_| is_reserved)
     }
 
     /// Must be called after each command, with its events.

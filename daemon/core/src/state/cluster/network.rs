@@ -31,13 +31,22 @@ impl ClusterState {
         self.network.is_some_and(|settings| self.subnet_numbers.used() >= self.nodes_max(&settings))
     }
 
-    /// Whether a task has an address, or may still be running with one. Then the range cannot change.
+    /// Whether the network can get these settings, and all nodes and apps keep their addresses.
+    pub(crate) fn keeps_addresses(&self, settings: &NetworkSettings) -> bool {
+        let mut used = self.subnets.values().copied().chain(self.app_range.as_ref().map(|range| range.subnet));
+        self.network.is_some_and(|current| {
+            current.has_same_subnets(settings)
+                && (current.range == settings.range || used.all(|block| settings.range.includes(block)))
+        })
+    }
+
+    /// Whether a task has an address, or may still be running with one. Then the network cannot be renumbered.
     pub fn has_task_addresses(&self) -> bool {
         self.agents.values().any(|agent| agent.addresses.as_ref().is_some_and(|addresses| addresses.used() > 0))
     }
 
     pub(in crate::state) fn set_network(&mut self, settings: NetworkSettings, events: &mut EventSink) -> Result<(), Rejection> {
-        let keeps_subnets = self.network.is_some_and(|before| before.has_same_subnets(&settings));
+        let keeps_subnets = self.keeps_addresses(&settings);
         let is_possible = settings.check().is_empty() && (keeps_subnets || !self.has_task_addresses());
         if !is_possible || self.network == Some(settings) {
             return Err(Rejection::Stale("the cluster network".to_owned()));
@@ -61,8 +70,9 @@ impl ClusterState {
         subnet: Subnet,
         events: &mut EventSink,
     ) -> Result<(), Rejection> {
-        let index =
-            self.network.and_then(|settings| settings.subnet_index(subnet).filter(|index| *index < self.nodes_max(&settings)));
+        let is_for_nodes =
+            |settings: &NetworkSettings| self.reserved_range(settings).is_none_or(|range| !range.overlaps(subnet));
+        let index = self.network.filter(is_for_nodes).and_then(|settings| settings.subnet_index(subnet));
         let Some(index) = index.filter(|index| self.subnet_numbers.is_free(*index) && !self.subnets.contains_key(id)) else {
             return Err(Rejection::Stale(format!("the subnet of agent {id}")));
         };

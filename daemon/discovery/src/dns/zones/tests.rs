@@ -44,10 +44,7 @@ fn zones(apps: impl IntoIterator<Item = (AppId, Arc<Service>)>) -> Zones {
 fn ask(zones: &Zones, question: &str) -> String {
     let (expected, first) = (ask_once(zones, question), zones.services.apps.keys().next());
     for asked in [None, first.map(|app| Topic::app(&dns_name(app)))] {
-        let interest = Interest {
-            asked: asked.into_iter().collect(),
-            needed: zones.is_on_network.then(Topic::nodes).into_iter().collect(),
-        };
+        let interest = Interest { asked: asked.into_iter().collect(), ..Interest::default() };
         assert_eq!(ask_partial(zones, question, interest.clone()), expected, "{question} with {interest:?}");
     }
     expected
@@ -59,7 +56,7 @@ fn ask_partial(zones: &Zones, question: &str, mut interest: Interest) -> String 
     let mut partial = Zones { is_on_network: zones.is_on_network, task: zones.task, ..empty };
     loop {
         let mut copy = Services { leader: zones.services.leader, subnet: zones.services.subnet, ..Services::default() };
-        for list in Selection::default().next(&parts, Some(&interest), 0).changes_since(&Selection::default()) {
+        for list in Selection::default().next(&parts, Some(&interest), copy.subnet, 0).changes_since(&Selection::default()) {
             serde_json::from_str::<Vec<ServiceChange>>(list.get()).unwrap().into_iter().for_each(|change| copy.apply(change));
         }
         partial.set_services(&Arc::new(copy));
@@ -254,8 +251,12 @@ fn a_client_gets_the_addresses_that_it_can_reach() {
     let task = |app: &str, id: &str| TaskId::of_app(&AppId::parse(app).unwrap(), id).to_string();
     let services = serde_json::json!({
         "network": drover_core::model::cluster::network::NetworkSettings::default(),
-        "nodes": {"a": {"name": "n1", "address": "10.0.1.1"}},
-        "addresses": {task("/shop/db", "i1"): {"address": "10.208.0.3", "scope": "/shop/db"}},
+        "subnet": "10.208.2.0/23",
+        "nodes": {"a": {"name": "n1", "address": "10.0.1.1", "peer": {"subnet": "10.208.0.0/23"}}},
+        "addresses": {
+            task("/shop/db", "i1"): {"address": "10.208.0.3", "scope": "/shop/db"},
+            task("/shop/web", "i1"): {"address": "10.208.0.5", "scope": "/shop/web"},
+        },
         "apps": {
             "/shop/db": {"definition": {"ports": []}, "instances": {
                 task("/shop/db", "i1"): instance("10.208.0.3", Default::default(), 0, "ready"),

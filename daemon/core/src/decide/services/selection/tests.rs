@@ -5,6 +5,8 @@ use crate::model::ids::AppId;
 use proptest::prelude::*;
 use serde_json::json;
 
+mod peers;
+
 const APPS: [&str; 5] = ["/a", "/b", "/shop/db", "/shop/eu/web", "/blog/web"];
 
 fn app(number: usize) -> AppId {
@@ -37,8 +39,8 @@ fn send(copy: &mut Services, before: &Selection, next: &Selection) -> usize {
     changes.map(|change| copy.apply(change)).count()
 }
 
-fn reconnect(copy: &mut Services, next: &Selection) -> usize {
-    let (found, changes) = next.found_in(&Inventory::of(copy));
+fn reconnect(copy: &mut Services, next: &Selection, parts: &Parts) -> usize {
+    let (found, changes) = next.found_in(&Inventory::of(copy), parts);
     changes.into_iter().for_each(|change| copy.apply(change));
     send(copy, &found, next)
 }
@@ -61,15 +63,15 @@ proptest! {
             let (scope, name) = (Scope::of_app(&app(running)), Topic::app(&dns_name(&app(asked))));
             let needed = Topic::reached_by(&scope).chain(has_nodes.then(Topic::nodes)).collect();
             let interest = Interest { asked: [name.clone()].into(), needed };
-            let select = |parts: &Parts| sent.next(parts, Some(&interest), if is_large { 0 } else { u64::MAX });
+            let select = |parts: &Parts| sent.next(parts, Some(&interest), None, if is_large { 0 } else { u64::MAX });
             let (next, of_new_leader) = (select(&parts), select(&Parts::from(&all)));
-            if reconnects { reconnect(&mut copy, &next) } else { send(&mut copy, &sent, &next) };
+            if reconnects { reconnect(&mut copy, &next, &parts) } else { send(&mut copy, &sent, &next) };
             sent = next;
 
             let mut fresh = Services::default();
             send(&mut fresh, &Selection::default(), &of_new_leader);
             prop_assert_eq!(&copy, &fresh);
-            prop_assert_eq!(reconnect(&mut fresh, &sent), 0);
+            prop_assert_eq!(reconnect(&mut fresh, &sent, &parts), 0);
             prop_assert_eq!((copy.apps.get(&app(asked)), copy.network), (all.apps.get(&app(asked)), all.network));
             prop_assert_eq!(copy.topics[&name], all.apps.contains_key(&app(asked)));
             for (task, target) in all.addresses.iter().filter(|(_, it)| scope.may_reach(&it.scope, &it.reachable_from)) {
@@ -94,8 +96,8 @@ fn only_a_node_that_can_ask_loses_what_it_does_not_use_and_only_above_the_bound(
     for (can_ask, bound, apps) in
         [(false, 0, 5), (true, bytes, 5), (true, bytes - 1, 3), (true, bytes, 3), (true, 2 * bytes, 5)]
     {
-        let next = sent.next(&parts, can_ask.then_some(&interest), bound);
-        let resumed = Inventory::of(&copy).extent().next(&parts, can_ask.then_some(&interest), bound);
+        let next = sent.next(&parts, can_ask.then_some(&interest), None, bound);
+        let resumed = Inventory::of(&copy).extent().next(&parts, can_ask.then_some(&interest), None, bound);
         assert_eq!(resumed.is_partial, next.is_partial);
         send(&mut copy, &sent, &next);
         assert_eq!((copy.apps.len(), copy.is_partial), (apps, apps < 5), "{bound}");
@@ -110,6 +112,7 @@ fn a_former_edge_loses_what_only_edges_get() {
     let mut copy = Services { thumbprint: Some("print".into()), ..all.clone() };
     copy.certificates.insert("example.org".into(), 1);
     Arc::make_mut(copy.apps.get_mut(&app(0)).unwrap()).definition.labels.insert("HAPROXY_0_AUTH".into(), "secret".into());
-    reconnect(&mut copy, &Selection::default().next(&Parts::from(&all), None, 0));
+    let parts = Parts::from(&all);
+    reconnect(&mut copy, &Selection::default().next(&parts, None, None, 0), &parts);
     assert_eq!(copy, all);
 }

@@ -32,6 +32,10 @@ pub struct NetworkSettings {
     /// The MTU of the tasks' interfaces. `None`: each node derives it from its own interface.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mtu: Option<u16>,
+    /// The range with which the network has begun, if it has [grown](Self::continuing) since. The numbers of subnets and the addresses of
+    /// apps follow from it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_range: Option<Subnet>,
 }
 
 /// How packets get from node to node.
@@ -58,7 +62,7 @@ impl Transport {
 impl Default for NetworkSettings {
     fn default() -> Self {
         let range = Subnet::around(Ipv4Addr::new(10, 208, 0, 0), 12);
-        Self { range, node_prefix: 23, transport: Transport::default(), port: 7072, mtu: None }
+        Self { range, node_prefix: 23, transport: Transport::default(), port: 7072, mtu: None, first_range: None }
     }
 }
 
@@ -77,41 +81,59 @@ impl NetworkSettings {
         errors
     }
 
-    /// Whether both divide the same range into the same subnets.
+    /// Whether a subnet that both have has the same number in both, and apps have the same addresses.
     pub fn has_same_subnets(&self, other: &Self) -> bool {
-        (self.range, self.node_prefix) == (other.range, other.node_prefix)
+        (self.first(), self.node_prefix) == (other.first(), other.node_prefix)
+    }
+
+    /// These settings with the [same subnets](Self::has_same_subnets) as `current`. `None`: their range lacks the first one of `current`, or
+    /// their subnets have another size.
+    pub(crate) fn continuing(&self, current: &Self) -> Option<Self> {
+        let first_range = Some(current.first()).filter(|first| *first != self.range);
+        (self.range.includes(current.first()) && self.node_prefix == current.node_prefix)
+            .then_some(Self { first_range, ..*self })
     }
 
     /// Reverses [`NetworkSettings::subnet`]. `None`: no node can have this subnet.
     pub(crate) fn subnet_index(&self, subnet: Subnet) -> Option<u32> {
-        let offset = subnet.address().to_bits().checked_sub(self.range.address().to_bits())?;
+        let offset = subnet.address().to_bits() ^ self.first().address().to_bits();
         let index = offset.checked_shr(32u8.saturating_sub(self.node_prefix).into())?;
         (subnet.prefix() == self.node_prefix && index < self.subnet_count()).then_some(index)
     }
 
-    /// The part of the range for the addresses of apps: its last 32nd, but at least one subnet and at most a /16. `None`: the range has
-    /// fewer than four subnets.
+    /// The part of the range for the addresses of apps: the last 32nd of the first range, but at least one subnet and at most a /16. `None`:
+    /// the range has fewer than four subnets. If only the first range has so few, it is the fourth subnet.
     pub fn app_range(&self) -> Option<Subnet> {
-        let count = self.subnet_count();
-        let prefix = (self.range.prefix() + 5).max(16).min(self.node_prefix);
-        (count >= 4).then(|| Subnet::around(self.subnet(count - 1).address(), prefix))
+        let first = Self { range: self.first(), ..*self };
+        let prefix = (first.range.prefix() + 5).max(16).min(self.node_prefix);
+        (self.subnet_count() >= 4).then(|| Subnet::around(self.subnet(first.subnet_count().max(4) - 1).address(), prefix))
     }
 
     /// How many subnets the range has.
     pub fn subnet_count(&self) -> u32 {
-        self.node_prefix.checked_sub(self.range.prefix()).and_then(|bits| 1u32.checked_shl(bits.into())).unwrap_or(0)
+        self.subnets_in(self.range)
     }
 
-    /// The subnet with this index, which is below [`NetworkSettings::subnet_count`].
+    /// How many subnets fit into a block.
+    pub(crate) fn subnets_in(&self, block: Subnet) -> u32 {
+        self.node_prefix.checked_sub(block.prefix()).and_then(|bits| 1u32.checked_shl(bits.into())).unwrap_or(0)
+    }
+
+    /// The subnet with this index, which is below [`NetworkSettings::subnet_count`]. Those of the first range come first, and then the other
+    /// half of each range around it.
     pub fn subnet(&self, index: u32) -> Subnet {
         let offset = u64::from(index) << 32u8.saturating_sub(self.node_prefix);
-        Subnet::around(self.range.host(offset as u32), self.node_prefix)
+        Subnet::around(Ipv4Addr::from_bits(self.first().address().to_bits() ^ offset as u32), self.node_prefix)
+    }
+
+    fn first(&self) -> Subnet {
+        self.first_range.unwrap_or(self.range)
     }
 }
 
 impl fmt::Display for NetworkSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { range, node_prefix, transport, port, mtu } = self;
+        let Self { range, node_prefix, transport, port, mtu, first_range: _ } = self;
         write!(f, "range {range}, node_prefix {node_prefix}, transport {}, port {port}", transport.as_str())?;
         mtu.map_or(Ok(()), |mtu| write!(f, ", mtu {mtu}"))
     }

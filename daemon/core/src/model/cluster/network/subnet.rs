@@ -84,7 +84,7 @@ impl Subnet {
         (index < self.task_count()).then_some(index)
     }
 
-    pub(super) fn host(self, number: u32) -> Ipv4Addr {
+    fn host(self, number: u32) -> Ipv4Addr {
         Ipv4Addr::from_bits(self.address.to_bits().wrapping_add(number))
     }
 }

@@ -42,6 +42,23 @@ fn the_default_range_serves_2048_nodes_with_508_tasks_each() {
 }
 
 #[test]
+fn a_range_that_grows_keeps_the_numbers_of_its_subnets_and_the_addresses_of_apps() {
+    let with = |range: &str| NetworkSettings { range: subnet(range), ..NetworkSettings::default() };
+    let first = NetworkSettings::default();
+    let grown = with("10.128.0.0/9").continuing(&with("10.192.0.0/10").continuing(&first).unwrap()).unwrap();
+    assert_eq!((grown.subnet(2047), grown.app_range()), (first.subnet(2047), first.app_range()));
+    // Each index has another subnet of the range.
+    for index in 0..16_384 {
+        assert!(grown.range.includes(grown.subnet(index)) && grown.subnet_index(grown.subnet(index)) == Some(index));
+    }
+    assert_eq!(grown.subnet_index(subnet("10.0.0.0/23")), None);
+    assert_eq!(first.continuing(&grown), Some(first));
+    assert_eq!([with("10.0.0.0/9"), NetworkSettings { node_prefix: 24, ..grown }].map(|it| it.continuing(&first)), [None; 2]);
+    let tiny = with("10.208.0.0/12").continuing(&with("10.208.4.0/22")).unwrap();
+    assert_eq!(tiny.app_range(), Some(subnet("10.208.2.0/23")));
+}
+
+#[test]
 fn a_range_must_be_routable_and_have_a_subnet() {
     for (range, errors) in [("10.0.0.0/8", 0), ("10.0.0.0/23", 0), ("10.0.0.0/24", 1), ("169.254.0.0/24", 2), ("0.0.0.0/0", 5)]
     {
