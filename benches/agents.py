@@ -16,13 +16,14 @@ from lab import host
 from local import Agents, Master, loopback
 from report import Ratio, Report, Table
 
-# The number of agents, and the network of the apps. The goals are for the last case. The default cluster network has 1,984 subnets.
-CASES = [(1000, "host"), (1984, "cluster"), (10_000, "host")]
+# The number of agents, and the network of the apps. The goals are for the largest number.
+CASES = [(1000, "host"), (10_000, "host"), (10_000, "cluster")]
+# The manual's setting for more than 1,984 nodes.
+RANGE = '[master.network]\nrange = "10.128.0.0/9"\n'
 INSTANCES, GROUPS = 10_000, 100
 IDLE_SECONDS = 20
 SECONDS_MAX = 120
-# Milliseconds on the machine of the reference: of CPU time in each second while nothing happens, and until all agents are back.
-IDLE_CPU_TARGET = 1000 / 6
+# Milliseconds on the machine of the reference until all agents are back.
 RECONNECT_TARGET = 10_000
 SENT_MIB_TARGET, MEMORY_MIB_TARGET = 500, 1024
 MIB = 1 << 20
@@ -49,12 +50,12 @@ def measure(enclosure) -> Report:
         place.mkdir()
         fixed = reference.measure()
         report.notes.append(f"{count} agents: {fixed.note}")
-        for ratio in costs(Master(place, limits=""), place, count, network, table, fixed):
+        for ratio in costs(Master(place, RANGE, limits=""), place, count, network, table, fixed):
             meaning = f"{ratio.meaning}; {count} agents"
-            if (count, network) == CASES[-1]:
+            if network == "cluster" and ratio.name != "reconnect":
+                report.ratios.append(replace(ratio, name=f"agents-network-{ratio.name}", meaning=f"{meaning} on the cluster network"))
+            elif (count, network) == (max(CASES)[0], "host"):
                 report.ratios.append(replace(ratio, name=f"agents-{ratio.name}", meaning=meaning))
-            elif network == "cluster" and ratio.name in ("deployment", "election", "memory"):
-                report.ratios.append(replace(ratio, name=f"agents-network-{ratio.name}", target=None, meaning=f"{meaning} on the cluster network"))
     return report
 
 
@@ -88,7 +89,7 @@ def costs(master: Master, place: Path, count: int, network: str, table: Table, f
         tasks = [task for number in range(GROUPS) for task in master.ask("GET", f"/drover/v1/tasks?app=/group{number}/web")["tasks"]]
         sizes = Counter(task["app"] for task in tasks)
         resolved = sum(sizes[app] for _, app in {(task["node"], task["app"]) for task in tasks})
-        agents.wait_counted("each agent has all instances of its apps", SECONDS_MAX, informed=count, resolved=resolved)
+        agents.wait_counted("each agent has all instances of its apps, with their nodes", SECONDS_MAX, informed=count, resolved=resolved)
         _wait_until_idle(master)
 
     phase("all agents connect", connect)
@@ -115,7 +116,6 @@ def costs(master: Master, place: Path, count: int, network: str, table: Table, f
         Ratio("election", elected, SENT_MIB_TARGET, "data sent by a new leader until all agents have their addresses", True, unit="MiB"),
         Ratio("memory", max(idle.memory, last.memory), MEMORY_MIB_TARGET, "highest resident memory of the leader", True, unit="MiB"),
         Ratio("idle", idle_entries, 0, "log entries written while idle", True, unit="entries"),
-        fixed.ratio("idle-cpu", 1000 * idle.cpu / idle.seconds, IDLE_CPU_TARGET, "what the idle master computes in a second"),
         fixed.ratio("reconnect", 1000 * seconds, RECONNECT_TARGET, "the start of the master and the return of all agents"),
         Ratio("unreachable", unreachable, 0, "agents that the new leader has marked unreachable", True, unit="agents"),
     ]

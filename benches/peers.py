@@ -1,7 +1,8 @@
-"""The costs of a real agent and a real edge with 200 and 2,000 simulated peers on the cluster network, with 1 and with 500 tasks.
+"""The costs of a real agent and a real edge with 200 and 2,000 simulated nodes on the cluster network, with 1 and with 500 tasks.
 
 A start lasts from the request until the program runs. The simulated agents share the processors, so the other results are the CPU time of
-the real nodes' daemons: for a period in which nothing happens, one peer joins, or one more instance gets an address.
+the real nodes' daemons: for a period in which nothing happens, one node joins, or one more instance gets an address. The edge knows all
+nodes. Among 2,000, the agent only knows those that it needs.
 """
 
 import itertools
@@ -53,8 +54,8 @@ def measure(enclosure: Any) -> Report:
 class Nodes:
     def __init__(self, enclosure: Any) -> None:
         self.real = cluster.Cluster(enclosure, 1, 2, SETTINGS)
-        [master], [self.agent, edge] = self.real.masters, self.real.agents
-        self.real.story.make_edges([edge])
+        [master], [self.agent, self.edge] = self.real.masters, self.real.agents
+        self.real.story.make_edges([self.edge])
         # The simulated agents know the master by its name.
         hosts = enclosure.directory / "hosts-of-agents"
         hosts.write_text(f"127.0.0.1 localhost\n{master.address} {master.name}\n")
@@ -80,8 +81,7 @@ class Nodes:
     def _join(self, count: int) -> None:
         self.simulated.count += count
         self.simulated.wait_counted("peers join", 300, informed=self.simulated.count)
-        for node in self.real.agents:
-            self._wait_planned(node, f"{self.simulated.count - 1:A<43}=")
+        self._wait_planned(self.edge, f"{self.simulated.count - 1:A<43}=")
 
     def _add_address(self) -> None:
         count = next(self._addresses)

@@ -82,7 +82,7 @@ async fn start(
         }
         let id = AgentId::new(credentials.identity.id.clone());
         let address = Ipv4Addr::from_bits(u32::from(Ipv4Addr::new(127, 1, 0, 0)) + number as u32);
-        let abilities = [Ability::SteadyHeartbeats.as_str().to_owned()].into();
+        let abilities = [Ability::SteadyHeartbeats, Ability::LargeNetworks].map(|ability| ability.as_str().to_owned()).into();
         // Any 32 bytes are a key. The handshakes of a real node go to a closed port of its own.
         let (public_key, endpoint) = (Some(format!("{number:A<43}=")), Some((address, 9).into()));
         let network = Some(NodeNetwork { public_key, endpoint, problem: None });

@@ -6,6 +6,7 @@ use drover_agent::{Follower, FromLeader, FromSession, start_without_node};
 use drover_api::agent::{AgentMessage, AssignedTask, CgroupUsage, MasterMessage, UsageReport};
 use drover_core::decide::services::{InstanceState, Inventory, Services, Topic, dns_name};
 use drover_core::model::cluster::agent::AgentInfo;
+use drover_core::model::cluster::network::Subnet;
 use drover_core::model::ids::TaskId;
 use drover_core::model::tasks::health::Health;
 use drover_core::model::tasks::task::{Exit, Program, Reason, TaskState, TaskStatus, Usage};
@@ -108,7 +109,10 @@ pub async fn simulate(
                         totals.informed.fetch_add(1, Ordering::Relaxed);
                     }
                     let instances = apps.iter().filter_map(|app| copy.apps.get(app)).flat_map(|app| app.instances.values());
-                    let ready = instances.filter(|instance| instance.state == InstanceState::Ready).count() as i64;
+                    let peers: BTreeSet<_> = copy.nodes.values().filter_map(|node| Some(node.peer.as_ref()?.subnet)).collect();
+                    let has_peer = |address| copy.subnet.is_some_and(|own| peers.contains(&Subnet::around(address, own.prefix())));
+                    let ready = instances.filter(|instance| instance.state == InstanceState::Ready);
+                    let ready = ready.filter(|instance| instance.cluster_address().is_none_or(has_peer)).count() as i64;
                     totals.resolved.fetch_add(ready - std::mem::replace(&mut resolved, ready), Ordering::Relaxed);
                 }
             },
