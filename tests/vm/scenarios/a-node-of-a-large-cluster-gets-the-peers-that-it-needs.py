@@ -33,7 +33,7 @@ def are_peers(*pairs):
     eventually("each node has its peers", check, timeout=60)
 
 
-def fetch(task):
+def download(task):
     return f"curl --silent --fail --max-time 20 http://{task['clusterAddress']}:8000/"
 
 
@@ -66,13 +66,13 @@ with subtest("a new leader keeps the peers of a node whose agent is down"):
     # Its agent has the services of the new leader before it starts this app.
     deploy_on(first, "/wiki/web")
     are_peers((first, second))
-    t.assertEqual(inside(web, fetch(db))[0], 0)
+    t.assertEqual(inside(web, download(db))[0], 0)
     second.succeed("systemctl start droverd-agent")
 
 with subtest("a program of a node reaches an address that it has from the API, and is refused by one of no node"):
-    fourth.wait_until_succeeds(fetch(blog), timeout=60)
+    fourth.wait_until_succeeds(download(blog), timeout=60)
     are_peers((first, second), (third, fourth))
-    t.assertEqual(fourth.execute(fetch({"clusterAddress": "10.210.0.3"}))[0], 7)
+    t.assertEqual(fourth.execute(download({"clusterAddress": "10.210.0.3"}))[0], 7)
 
 with subtest("the test of the network introduces the nodes to each other"):
     eventually("all paths work", lambda: "12 of 12 paths" in master.succeed("drover network test"), timeout=60)
