@@ -483,10 +483,11 @@ impl ServiceSubscription {
             }
             self.peers.mark_unchanged();
             let revision = Arc::clone(&self.latest.borrow());
-            let next =
-                self.selection.next(&revision.parts, self.interest.as_ref(), self.subnet, self.publisher.whole_copies_max);
+            // When the network starts, sessions see their subnets before a revision has its settings. Each would get all nodes meanwhile.
+            let subnet = self.subnet.filter(|_| revision.parts.has_network());
+            let next = self.selection.next(&revision.parts, self.interest.as_ref(), subnet, self.publisher.whole_copies_max);
             // Before any wait, because the agent may have these parts from an earlier leader.
-            self.publisher.set_held(self.subnet, || next.held(&revision.parts));
+            self.publisher.set_held(subnet, || next.held(&revision.parts));
             let resumed = self.inventory.as_ref().map(|inventory| next.found_in(inventory, &revision.parts));
             let (before, first) = resumed.unwrap_or_else(|| (self.selection.clone(), Vec::new()));
             let changes =
@@ -569,6 +570,18 @@ mod tests {
             6,
             "few agents wait less"
         );
+    }
+
+    #[tokio::test]
+    async fn a_subnet_that_comes_before_the_settings_of_the_network_does_not_bring_all_nodes() {
+        let publisher = Arc::new(ServicePublisher::new(0));
+        let node = json!([{"type": "set-node", "agent": "n2", "node": {"name": "n2", "address": "10.0.0.2"}}]);
+        publisher.publish(Update { is_full: true, changes: serde_json::from_value(node).unwrap(), index: 1 }, None);
+        let (mut subscription, mut copy) = (subscription(&publisher), Services::default());
+        subscription.set_interest(Interest::default());
+        subscription.set_subnet(Some(NetworkSettings::default().subnet(0)));
+        apply(&subscription.next().await, &mut copy);
+        assert_eq!((copy.is_partial, copy.nodes.len()), (true, 0));
     }
 
     #[tokio::test]
