@@ -32,7 +32,7 @@ pub struct NetworkSettings {
     /// The MTU of the tasks' interfaces. `None`: each node derives it from its own interface.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mtu: Option<u16>,
-    /// The range with which the network has begun, if it has [grown](Self::continuing) since. The numbers of subnets and the addresses of
+    /// The range with which the network has begun, if it has grown since. The numbers of subnets and the addresses of
     /// apps follow from it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_range: Option<Subnet>,
