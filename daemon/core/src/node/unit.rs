@@ -39,6 +39,7 @@ mod reconcile;
 mod scratch;
 mod shared;
 mod slices;
+mod sockets;
 mod status;
 mod volumes;
 

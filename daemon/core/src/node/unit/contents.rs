@@ -20,6 +20,7 @@
 use super::facts::NodeFacts;
 use super::file_place::{FILES_VIEW, FilePlace, place_of};
 use super::name::{container_name, sandbox_directory};
+use super::sockets::{RUN, has_own_run};
 use crate::model::cluster::permissions::is_within;
 use crate::model::ids::TaskId;
 use crate::model::tasks::file::{FileContent, TaskFile};
@@ -156,11 +157,14 @@ pub(super) fn add(properties: &mut BTreeMap<String, PropertyValue>, task: &TaskI
         return;
     }
     let (files, view) = (format!("{directory}/{CONTENTS_FILES}"), format!("{directory}/{CONTENTS_VIEW}"));
-    let of_node = |path: &str| format!("{FILES_VIEW}/{FILES_NODE}{path}");
     let mut binds = vec![(view.clone(), FILES_VIEW.to_owned(), false)];
     for cover in &covers {
-        binds.extend([(format!("{view}/{FILES_COVERS}{cover}"), cover.clone(), false), (cover.clone(), of_node(cover), false)]);
-        let in_run = MOUNTS_IN_RUN.iter().filter(|_| cover == "/run");
+        binds.push((format!("{view}/{FILES_COVERS}{cover}"), cover.clone(), false));
+        if cover == RUN && has_own_run(spec) {
+            continue;
+        }
+        binds.push((cover.clone(), of_node(cover), false));
+        let in_run = MOUNTS_IN_RUN.iter().filter(|_| cover == RUN);
         binds.extend(in_run.map(|path| ((*path).to_owned(), of_node(path), true)));
     }
     if let V::Binds(all) = properties.entry("BindReadOnlyPaths".to_owned()).or_insert_with(|| V::Binds(Vec::new())) {
@@ -183,6 +187,16 @@ pub(super) fn add(properties: &mut BTreeMap<String, PropertyValue>, task: &TaskI
     if spec.env.get(VARIABLE).is_none() && !spec.options.secret_env.contains_key(VARIABLE) {
         sandbox::append(properties, "UnsetEnvironment", [VARIABLE.to_owned()]);
     }
+}
+
+/// Where a task without an image sees the node's `/run`.
+pub(super) fn run_of_node(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> String {
+    if plan_contents(task, spec, facts).covers.contains(RUN) { of_node(RUN) } else { RUN.to_owned() }
+}
+
+/// Where a task sees a path of the node that is covered.
+fn of_node(path: &str) -> String {
+    format!("{FILES_VIEW}/{FILES_NODE}{path}")
 }
 
 /// Interpreters look for modules beside the target of a link, so a file is copied where that does no harm. A secret must not reach a disk,

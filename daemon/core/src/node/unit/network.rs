@@ -147,20 +147,6 @@ mod tests {
     }
 
     #[test]
-    fn only_a_task_of_a_rehearsal_lacks_the_sockets_of_its_nodes_servers() {
-        use crate::model::ids::AppId;
-        use crate::model::tasks::task::Workload;
-        for (id, is_hidden) in [("/shop/web", false), ("/rehearsal--1a2b3c4d/shop/web", true)] {
-            let mut spec = on_network();
-            let Workload::App { app, .. } = &mut spec.workload else { panic!("{spec:?}") };
-            *app = AppId::parse(id).unwrap();
-            let properties: BTreeMap<_, _> = planned(&spec).unwrap().properties.into_iter().collect();
-            let PropertyValue::Texts(hidden) = &properties["InaccessiblePaths"] else { panic!("{properties:?}") };
-            assert_eq!(hidden.iter().any(|path| path == "-/run/postgresql"), is_hidden, "{id}");
-        }
-    }
-
-    #[test]
     fn a_task_without_an_image_gets_a_namespace_and_the_resolver_as_far_as_it_uses_them() {
         let mut with_names = spec(&[], &[]);
         with_names.options.has_cluster_names = true;

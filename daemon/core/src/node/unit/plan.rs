@@ -13,9 +13,9 @@ use super::network;
 use super::output::with_pipe;
 use super::scratch;
 use super::shared;
+use super::sockets;
 use super::volumes::{check_volumes, mount_volumes};
 use super::{FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_STEP_OF, FIELD_TASK};
-use crate::model::apps::rehearsal_path::is_copy;
 use crate::model::apps::sidecar_spec::lasting;
 use crate::model::cluster::permissions::overlaps;
 use crate::model::frameworks::reservation::check_container_paths;
@@ -174,7 +174,6 @@ pub fn plan_with_devices(
     sandbox::allow_execution(&mut properties, &facts.state_root, facts.systemd);
     if facts.manager == Manager::System && spec.image.is_none() {
         sandbox::hide(&mut properties, &spec.properties, &own, &format!("{}/{SKELETON}", facts.runtime));
-        hide_servers(&mut properties, spec);
         mount_volumes(&mut properties, task, spec, facts);
         scratch::mount(&mut properties, task, spec, facts);
         shared::add(&mut properties, task, spec, facts);
@@ -187,6 +186,9 @@ pub fn plan_with_devices(
     }
     lease::bind(&mut properties, task, spec);
     contents::add(&mut properties, task, spec, facts);
+    if facts.manager == Manager::System && spec.image.is_none() {
+        sockets::hide(&mut properties, spec, &contents::run_of_node(task, spec, facts));
+    }
     let properties = properties.into_iter().collect();
     Ok(UnitPlan {
         name,
@@ -388,17 +390,6 @@ pub(super) fn journal_fields(task: &TaskId, workload: &Workload) -> Vec<Vec<u8>>
         Workload::Framework { .. } => {}
     }
     fields.into_iter().map(|(name, value)| format!("{name}={value}").into_bytes()).collect()
-}
-
-/// No `egress` limits a Unix socket. A volume or a scratch directory at such a path hides it already.
-fn hide_servers(properties: &mut BTreeMap<String, PropertyValue>, spec: &TaskSpec) {
-    if is_copy(spec.workload.name()) {
-        let options = &spec.options;
-        let own = options.volumes.iter().map(|volume| volume.path.as_str());
-        let own: Vec<&str> = own.chain(options.scratch.iter().map(|mount| mount.path.as_str())).collect();
-        let hidden = sandbox::OF_SERVERS.iter().filter(|path| !own.contains(path));
-        sandbox::append(properties, "InaccessiblePaths", hidden.map(|path| format!("-{path}")));
-    }
 }
 
 #[cfg(test)]

@@ -29,24 +29,8 @@ pub const SERVICES: &[&str] = &[
     "/var/lib/lxd/unix.socket",
 ];
 
-/// Where the packages of distributions put the sockets of databases, caches and mail servers. The tasks of a rehearsal get none of them.
-pub(crate) const OF_SERVERS: &[&str] = &[
-    "/run/dovecot",
-    "/run/memcached",
-    "/run/mongodb",
-    "/run/mysqld",
-    "/run/pgbouncer",
-    "/run/php",
-    "/run/php-fpm",
-    "/run/phpfpm",
-    "/run/postgresql",
-    "/run/redis",
-    "/run/smtpd.sock",
-    "/run/valkey",
-    "/var/lib/mysql/mysql.sock",
-    "/var/lib/postfix/queue",
-    "/var/spool/postfix",
-];
+/// Where the packages of distributions put sockets outside `/run`. Tasks with `egress` get none of them.
+pub(crate) const OF_SERVERS: &[&str] = &["/var/lib/mysql/mysql.sock", "/var/lib/postfix/queue", "/var/spool/postfix"];
 
 /// Keys, state and sockets of masters and agents. No node allows access to them.
 pub const OF_DROVER: &[&str] = &["/etc/drover", "/run/drover", "/run/drover-network", "/run/droverd", "/var/lib/droverd"];
