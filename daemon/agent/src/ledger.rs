@@ -54,6 +54,7 @@ pub(crate) struct LedgerFile {
     appender: reserve::Log,
     bytes: u64,
     lines: usize,
+    format: u32,
 }
 
 impl LedgerFile {
@@ -91,9 +92,9 @@ impl LedgerFile {
             file.set_len(valid_bytes as u64).and_then(|()| file.sync_all()).map_err(failed("repaired"))?;
         }
         let appender = reserve::Log::new(&path, &file, valid_bytes as u64);
-        let mut opened = Self { path, file, reserve, appender, bytes: valid_bytes as u64, lines };
+        let mut opened = Self { path, file, reserve, appender, bytes: valid_bytes as u64, lines, format };
         if ledger.agent.is_none() {
-            let first = Record::Opened { format: FORMAT, agent: agent.clone() };
+            let first = Record::Opened { format, agent: agent.clone() };
             ledger.apply(&first);
             opened.append(&[first], &ledger)?;
             drover_files::sync_parent(&opened.path).map_err(|source| LedgerError::Io {
@@ -118,7 +119,9 @@ impl LedgerFile {
     /// Appends records and syncs them. `after` is the ledger with these records applied. The agent must stop after an
     /// error, because the content of the disk is unknown.
     pub(crate) fn append(&mut self, records: &[Record], after: &Ledger) -> Result<(), LedgerError> {
-        let text = unit::ledger_text(records);
+        let format = after.format();
+        let raised = after.agent.clone().filter(|_| format > self.format).map(|agent| Record::Opened { format, agent });
+        let text = [unit::ledger_text(raised.as_slice()), unit::ledger_text(records)].concat();
         let started = Instant::now();
         let mut parts = Vec::from_iter((!text.is_empty()).then(|| IoSlice::new(&text)));
         self.appender
@@ -128,11 +131,12 @@ impl LedgerFile {
         metrics::LEDGER.observe_duration([], started.elapsed());
         metrics::LEDGER_RECORDS.observe([], records.len() as f64);
         self.bytes += text.len() as u64;
-        self.lines += records.len();
+        self.lines += records.len() + raised.as_slice().len();
+        self.format = self.format.max(format);
         let needed = after.tasks.len() + 3;
+        let is_due = self.lines > needed + SPARE_LINES_MAX.max(needed) || format < self.format;
         // On a full disk, only this file has blocks for more records.
-        let is_due = self.lines > needed + SPARE_LINES_MAX.max(needed) && !self.reserve.is_in_use();
-        if is_due { self.compact(after) } else { Ok(()) }
+        if is_due && !self.reserve.is_in_use() { self.compact(after) } else { Ok(()) }
     }
 
     /// Replaces the file by the shortest one with the same content.
@@ -147,7 +151,7 @@ impl LedgerFile {
             source,
         })?;
         info!(from = self.lines, to = records.len(), "compacted the ledger");
-        self.lines = records.len();
+        (self.lines, self.format) = (records.len(), ledger.format());
         self.bytes = text.len() as u64;
         self.appender = reserve::Log::new(&self.path, &self.file, self.bytes);
         Ok(())
@@ -195,6 +199,34 @@ mod tests {
         drop(ledger);
         assert_eq!(TestLedger::open(directory.path()).1, before);
         assert_eq!(before.kept_directories.len(), 1);
+    }
+
+    #[test]
+    fn only_a_ledger_with_a_task_that_has_egress_is_too_new_for_0_2_0() {
+        use drover_core::model::cluster::assignment::TaskAssignment;
+        use drover_core::model::ids::AppId;
+        use drover_core::model::tasks::task::{Program, TaskSpec, Workload};
+        use drover_core::model::time::Timestamp;
+        let directory = tempfile::tempdir().unwrap();
+        let format = || unit::read_ledger(&std::fs::read(directory.path().join("ledger")).unwrap()).unwrap().format;
+        let assigned = |generation, id: &str, egress| {
+            let workload = Workload::App { app: AppId::parse("/web").unwrap(), version: Timestamp(1) };
+            let mut spec = TaskSpec::new(workload, Program::Shell("true".into()));
+            spec.options.egress = egress;
+            let (id, spec) = (TaskId::new(id), Arc::new(spec));
+            let task = TaskAssignment { id, spec, kill: None, committed_seq: 0, backoff: None, ports: Vec::new() };
+            Record::Assigned { generation, full: false, tasks: vec![task], removed: Vec::new(), volumes: None }
+        };
+        let mut ledger = TestLedger::open(directory.path());
+        ledger.append(&[assigned(1, "open", None)]);
+        assert_eq!(format(), 1);
+        ledger.append(&[assigned(2, "closed", Some(Default::default()))]);
+        assert_eq!(format(), 2);
+        drop(ledger);
+        let mut ledger = TestLedger::open(directory.path());
+        assert_eq!(ledger.1.tasks.len(), 2);
+        ledger.append(&[Record::TaskRemoved { task: TaskId::new("closed"), at: Timestamp(2) }]);
+        assert_eq!(format(), 1);
     }
 
     #[test]

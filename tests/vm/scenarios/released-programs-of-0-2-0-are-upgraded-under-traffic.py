@@ -49,3 +49,18 @@ with subtest("each backup restores"):
     for (app, _, _), (at, mark) in saved.items():
         backups(f"restore {app} --at {at} --yes")
         wait_seen({f"drover exec {app} -- cat data/mark": mark})
+
+with subtest("the agent of the release does not start while its node has a task with egress"):
+    write_file(n1, "/root/closed.json", json.dumps({"apps": [sleeper("/closed", 1, mem=32, constraints=place, network="cluster", egress=[])]}))
+    n1.succeed(f"{CURRENT_CLIENT} apply -f /root/closed.json")
+    n5.succeed("systemctl stop droverd-agent")
+    n5.install_release("27dba061")
+    n5.execute("systemctl start --no-block droverd-agent")
+    n5.wait_until_succeeds("journalctl --unit=droverd-agent | grep -q 'ledger has format 2'", timeout=SOON)
+    n5.succeed("nsenter --net=/run/drover-network/router nft list table ip drover | grep -q egress_")
+    n5.install_release(None)
+    n5.succeed("systemctl reset-failed droverd-agent", "systemctl restart droverd-agent")
+    n1.succeed(f"{CURRENT_CLIENT} delete -f /root/closed.json --yes")
+    n5.wait_until_fails("grep -q '\"format\":2' /var/lib/droverd/agent/ledger", timeout=SOON)
+    n5.install_release("27dba061")
+    wait_node(n5, "up")

@@ -23,8 +23,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Version of the format of [`Record`]. An agent rejects a ledger of a newer version.
-pub const FORMAT: u32 = 1;
+/// Newest version of the format of [`Record`]. An agent rejects a ledger of a newer version. A file only has the one that it
+/// [needs](Ledger::format), so that a node can return to an earlier release.
+pub const FORMAT: u32 = 2;
 
 /// Maximum number of statuses of a task in an executor that the masters have not acknowledged. A further one replaces the
 /// newest, as at the masters.
@@ -39,7 +40,7 @@ const UPDATE_IDS_MAX: usize = 32;
 pub enum Record {
     /// First line: the agent to which the ledger belongs.
     Opened {
-        /// [`FORMAT`].
+        /// See [`FORMAT`]. A later record of this kind can raise it.
         format: u32,
         /// The agent.
         agent: AgentId,
@@ -319,7 +320,7 @@ pub fn ledger_text(records: &[Record]) -> Vec<u8> {
 /// # Errors
 /// A valid record follows an invalid one, so the file is corrupt and not merely incomplete.
 pub fn read_ledger(bytes: &[u8]) -> Result<LedgerText, CorruptLedger> {
-    let mut read = LedgerText { ledger: Ledger::default(), format: FORMAT, lines: 0, valid_bytes: 0 };
+    let mut read = LedgerText { ledger: Ledger::default(), format: 1, lines: 0, valid_bytes: 0 };
     let mut bad: Option<CorruptLedger> = None;
     for (number, line) in bytes.split_inclusive(|byte| *byte == b'\n').enumerate() {
         // Without a line break the line is incomplete, even if it parses.
@@ -422,9 +423,15 @@ impl Ledger {
         }
     }
 
+    /// The oldest format that its file may have. 0.2.0 only reads format 1, and would run tasks without their `egress`.
+    pub fn format(&self) -> u32 {
+        let is_limited = |task: &LedgerTask| task.spec.options.egress.is_some();
+        if self.tasks.values().any(is_limited) { FORMAT } else { 1 }
+    }
+
     /// Returns the shortest list of records with the same result.
     pub fn compacted(&self) -> Vec<Record> {
-        let opened = self.agent.iter().map(|agent| Record::Opened { format: FORMAT, agent: agent.clone() });
+        let opened = self.agent.iter().map(|agent| Record::Opened { format: self.format(), agent: agent.clone() });
         // Assignments without tasks set the generation and the volumes. They precede the tasks and therefore remove none. The
         // first one has the destroyed volumes, and the second one has not.
         let assigned = |volumes| Record::Assigned {
