@@ -68,6 +68,12 @@ pub fn able_nodes(state: &ClusterState) -> impl Iterator<Item = &Agent> {
     state.agents.values().filter(|agent| agent.is_up() && agent.info.can(Ability::Backups))
 }
 
+/// The node that removes the stale locks of a remote repository for `node`. An agent of 0.2.0 must not: after any failure it runs `init`,
+/// with which restic 0.14 overwrites a repository that it cannot read.
+pub fn unlocking_node<'a>(state: &'a ClusterState, node: &'a Agent) -> Option<&'a Agent> {
+    [node].into_iter().chain(able_nodes(state)).find(|agent| agent.info.can(Ability::SafeRepositories))
+}
+
 /// Whether new backups of volumes are in parts. Until then they have the form that each master lists, and each node restores.
 pub fn are_in_parts(state: &ClusterState) -> bool {
     state.has(Feature::BackupParts) && able_nodes(state).all(|agent| agent.info.can(Ability::BackupParts))

@@ -56,6 +56,22 @@ fn cluster(policy: BackupPolicy) -> ClusterState {
     state
 }
 
+#[test]
+fn no_node_of_0_2_0_unlocks_a_repository() {
+    let mut state = cluster(BackupPolicy::default());
+    let mut unlocker_with = |host: &str, abilities: &[Ability]| {
+        let abilities = abilities.iter().map(|ability| ability.as_str().to_owned()).collect();
+        let info = Box::new(crate::model::cluster::agent::AgentInfo { abilities, ..test_agent(host) });
+        state.apply(&Command::AdmitAgent { info, at: minute(0) }).result.unwrap();
+        [&state.agents["old"], &state.agents[host]]
+            .map(|node| unlocking_node(&state, node).map(|agent| agent.info.host.clone()))
+    };
+    assert_eq!(unlocker_with("old", &[Ability::Backups]), [None, None]);
+    let new = [Ability::Backups, Ability::SafeRepositories];
+    assert_eq!(unlocker_with("x", &new), [Some("x".to_owned()), Some("x".to_owned())]);
+    assert_eq!(unlocker_with("y", &new), [Some("x".to_owned()), Some("y".to_owned())]);
+}
+
 /// `minutes`: the newest first. It was checked after the oldest.
 fn saved(subject: BackupSubject, minutes: &[i64]) -> BackupRecord {
     let generations = minutes.iter().map(|at| Generation { at: minute(*at), bytes: 1 }).collect_vec();

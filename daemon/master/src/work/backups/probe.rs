@@ -30,7 +30,7 @@ impl Backups {
     async fn probe(&self) -> Option<Reach> {
         let (vault, remote) = self.consensus.read(|state| {
             let (vault, node) = (self.vault(state).ok()?, node_of(state, &BackupSubject::Masters).ok()?);
-            let remote = Remote::new(&self.agents, node, vault.repository_of(&BackupSubject::Masters)).ok()?;
+            let remote = Remote::new(&self.agents, state, node, vault.repository_of(&BackupSubject::Masters)).ok()?;
             Some((vault, remote))
         })?;
         match remote.test_reads(&vault).await {

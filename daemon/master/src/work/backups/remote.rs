@@ -8,9 +8,11 @@ use crate::agents::transfers::TransferError;
 use drover_api::agent::{BackupOrder, NodeBackup, TransferProgress};
 use drover_api::restic::errors::{Fault, is_refusal};
 use drover_api::restic::{self, Repository, Snapshot};
+use drover_core::decide::backups::unlocking_node;
 use drover_core::model::cluster::ability::Ability;
 use drover_core::model::cluster::agent::{Agent, AgentInfo};
 use drover_core::model::volumes::backup::BackupSubject;
+use drover_core::state::ClusterState;
 use drover_transport::client::{Body, empty};
 use futures_util::FutureExt;
 use std::sync::Arc;
@@ -24,6 +26,8 @@ const LIST_BYTES_MAX: usize = 32 << 20;
 pub(crate) struct Remote {
     agents: Arc<Agents>,
     node: Arc<AgentInfo>,
+    /// See [`unlocking_node`].
+    unlocker: Option<Arc<AgentInfo>>,
     repository: Repository,
     obstacle: watch::Sender<Option<String>>,
 }
@@ -37,11 +41,18 @@ pub(crate) fn check_reader(node: &AgentInfo, file: &str) -> Result<(), String> {
 }
 
 impl Remote {
-    pub(crate) fn new(agents: &Arc<Agents>, node: &Agent, repository: Repository) -> Result<Self, String> {
+    pub(crate) fn new(
+        agents: &Arc<Agents>,
+        state: &ClusterState,
+        node: &Agent,
+        repository: Repository,
+    ) -> Result<Self, String> {
         if !node.info.can(Ability::Backups) {
             return Err(format!("node {} lacks {}", node.info.host, Ability::Backups));
         }
-        Ok(Self { agents: Arc::clone(agents), node: Arc::clone(&node.info), repository, obstacle: watch::Sender::default() })
+        let unlocker = if repository.access.directory().is_some() { Some(node) } else { unlocking_node(state, node) };
+        let (node, unlocker) = (Arc::clone(&node.info), unlocker.map(|agent| Arc::clone(&agent.info)));
+        Ok(Self { agents: Arc::clone(agents), node, unlocker, repository, obstacle: watch::Sender::default() })
     }
 
     /// The operation shows when the destination holds up an order.
@@ -63,16 +74,13 @@ impl Remote {
         self.run(order, empty(), &watch::Sender::default(), |_| Ok(())).await.map(drop)
     }
 
-    /// Removes stale locks. Returns `false` if the destination says that it has no such repository.
+    /// Removes stale locks, if any node can. Returns `false` if the destination says that it has no such repository.
     pub(crate) async fn unlock(&self, may_be_empty: bool) -> Result<bool, TransferError> {
-        let opened = async {
-            // An agent of 0.2.0 runs `init` after any failure, so it first has to read the repository.
-            if !self.node.can(Ability::SafeRepositories) && self.repository.access.directory().is_none() {
-                self.try_order(BackupOrder::Test { writes: false }).await?;
-            }
-            self.try_order(BackupOrder::Open { may_be_empty, must_exist: true }).await
+        let opened = match self.unlocker.clone() {
+            Some(node) => Self { node, ..self.clone() }.try_order(BackupOrder::Open { may_be_empty, must_exist: true }).await,
+            None => self.try_order(BackupOrder::Test { writes: false }).await,
         };
-        match opened.await {
+        match opened {
             Err(TransferError::Repository(Fault::Missing, _)) => Ok(false),
             result => result.map(|()| true),
         }

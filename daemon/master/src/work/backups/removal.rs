@@ -52,7 +52,7 @@ impl Backups {
         let ((_, state), subject, at) = (self.consensus.copy(), &operation.request.subject, operation.at);
         let vault = self.vault(&state)?;
         let node = node_of(&state, subject).or_else(|_| node_of(&state, &BackupSubject::Masters))?;
-        let present = Remote::new(&self.agents, node, vault.repository_of(subject))?.serving(operation);
+        let present = Remote::new(&self.agents, &state, node, vault.repository_of(subject))?.serving(operation);
         operation.start_on(&node.info.host);
         let before = state.backups.record_of(subject).cloned().unwrap_or_else(|| BackupRecord::new(subject.clone()));
         let mut record = before.clone();

@@ -130,7 +130,7 @@ impl Backups {
         let vault = vault.ok_or_else(|| TransferError::Failed("the destination of backups has changed".to_owned()))?;
         let node =
             state.agents.get(&transfer.to).ok_or_else(|| TransferError::Failed(format!("{} was removed", transfer.host)))?;
-        Ok(Remote::new(&self.agents, node, vault.repository_of(&restore.source))
+        Ok(Remote::new(&self.agents, &state, node, vault.repository_of(&restore.source))
             .map_err(TransferError::Failed)?
             .serving(operation))
     }

@@ -34,7 +34,7 @@ impl Backups {
         let result = async {
             let vault = self.vault(&state)?;
             let node = if is_backup { node_of(&state, subject) } else { checking_node(&state, subject) }?;
-            let remote = Remote::new(&self.agents, node, vault.repository_of(subject))?.serving(operation);
+            let remote = Remote::new(&self.agents, &state, node, vault.repository_of(subject))?.serving(operation);
             operation.start_on(&node.info.host);
             match is_backup {
                 true => self.back_up(&state, &vault, &remote, operation, &mut record).await,

@@ -133,7 +133,7 @@ fn reject_unsaved_key(state: &ClusterState) -> Result<(), ProblemResponse> {
     }
     Err(ProblemResponse::conflict("only the masters have the present recovery key")
         .because("the newest backups at the present destination cannot be read without it")
-        .remedy("drover cluster rotate --save-key NEW_FILE"))
+        .remedy("drover cluster rotate --follow --save-key NEW_FILE"))
 }
 
 /// Whether nodes can delete backups, as far as that can be found out. The test has a repository of its own, so that it locks no other.
@@ -142,7 +142,7 @@ async fn can_delete(api: &Api, state: &ClusterState, vault: &Vault) -> Option<bo
         return Some(true);
     }
     let repository = Repository { access: vault.access.clone(), name: DELETION_TEST.into(), password: DELETION_TEST.into() };
-    let remote = Remote::new(&api.agents, able_nodes(state).next()?, repository).ok()?;
+    let remote = Remote::new(&api.agents, state, able_nodes(state).next()?, repository).ok()?;
     let result = tokio::time::timeout(DELETION_TIMEOUT, remote.test_deletion()).await.map_err(|error| error.to_string());
     result.flatten().inspect_err(|why| warn!("cannot test whether nodes can delete backups, ignoring: {why}")).ok()
 }
@@ -189,7 +189,7 @@ async fn test(api: &Api, state: &ClusterState, vault: &Vault) -> Result<bool, Pr
     let failed = |why: String| unusable().because(why);
     let with_volumes: BTreeSet<_> = state.volumes.values().map(|volume| &volume.agent).collect();
     let nodes = able_nodes(state).sorted_by_key(|agent| !with_volumes.contains(&agent.info.id)).take(NODES_MAX);
-    let remotes = nodes.map(|node| Remote::new(&api.agents, node, vault.repository_of(&BackupSubject::Masters)));
+    let remotes = nodes.map(|node| Remote::new(&api.agents, state, node, vault.repository_of(&BackupSubject::Masters)));
     let remotes = remotes.collect::<Result<Vec<_>, _>>().map_err(failed)?;
     let first =
         remotes.first().ok_or_else(|| failed("nodes make the backups, and none is up that supports them".to_owned()))?;

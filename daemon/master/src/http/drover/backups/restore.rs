@@ -217,7 +217,7 @@ async fn open(
     at: Option<Time>,
 ) -> Result<(String, Listing), String> {
     let list = async |with_key: &Vault| {
-        let remote = Remote::new(&api.agents, node, with_key.repository_of(source))?;
+        let remote = Remote::new(&api.agents, state, node, with_key.repository_of(source))?;
         remote.list_if_any(vault).await.map(|listing| (with_key.key.id().to_owned(), listing))
     };
     let has_one = |generations: &[Generation]| generations.iter().any(|generation| restic::is_up_to(*generation, at));
