@@ -63,6 +63,12 @@ def copies(node):
     return ask("GET", f"/drover/v1/volumes?copies=true&state=superseded&app=/{node.name}")["volumes"]
 
 
+def delete_failed_data(node):
+    """What a failed version has left has no end."""
+    (left,) = (copy for copy in copies(node) if "keptUntil" not in copy)
+    client(f"volumes delete {left['reference']} --yes")
+
+
 def step_of_copy(node):
     return ask("GET", f"/drover/v1/volumes/%2F{node.name}:data")["volume"].get("transfer", {}).get("step")
 
@@ -117,6 +123,7 @@ for node, name in (ext4, "ext4"), (xfs, "XFS"):
         assert "with its data" in output and "the old code gets" not in output, output
         assert transactions(node) >= least
         wait_rolled_back()
+        delete_failed_data(node)
 
     for phase in "copy", "stop", "trial", "end", "return":
         with subtest(f"on {name}, a power cut in the phase `{phase}` loses no transaction"):
@@ -131,8 +138,9 @@ for node, name in (ext4, "ext4"), (xfs, "XFS"):
             eventually("it is rolled back", lambda node=node: "with its data" in why(node), timeout=180)
             assert place_of(f"/{node.name}:data")[1] != failed
             assert least <= transactions(node) == int(node.succeed(f"cat {failed}/seen"))
-            eventually("at most two copies stay", lambda node=node: len(copies(node)) <= 2)
             wait_rolled_back()
+            delete_failed_data(node)
+            eventually("at most two copies stay", lambda node=node: len(copies(node)) <= 2)
 
 with subtest("a copy that does not fit fails the deployment, and stops nothing"):
     old = ids(running(f"/{ext4.name}"))

@@ -222,7 +222,7 @@ impl Nodes {
 
 #[test]
 fn data_only_returns_by_itself_if_the_new_version_has_certainly_never_been_ready() {
-    const RETURNED: &str = "v1: v1 | v1 v2";
+    const RETURNED: &str = "v1: v1 | v1 v2!";
     const HELD: &str = "v2: v1 v2 | v1";
     #[rustfmt::skip]
     let cases: [(&str, Operation, &str); 12] = [
@@ -237,7 +237,7 @@ fn data_only_returns_by_itself_if_the_new_version_has_certainly_never_been_ready
             assert!(info.abilities.remove("local-copies"));
             it.sim.apply(Command::AdmitAgent { info: Box::new(info), at: it.sim.now }).result.unwrap();
         }, HELD),
-        ("its repair fails too", |it| it.deploy("v3", true), "v1: v1 | v1 v2 v3"),
+        ("its repair fails too", |it| it.deploy("v3", true), "v1: v1 | v1 v2 v3!"),
         ("its repair works", |it| it.deploy("v3", false), "v3: v1 v2 v3 | v1"),
         ("the old definition is applied", |it| it.deploy("v1", false), "v1: v1 v2 v1 | v1"),
         ("it has no rollback", |it| it.change(|app| app.rollout.rollback = false), HELD),
@@ -258,8 +258,32 @@ fn data_only_returns_by_itself_if_the_new_version_has_certainly_never_been_ready
 }
 
 #[test]
+fn restored_masters_do_not_give_data_that_may_be_migrated_to_the_old_version() {
+    let mut nodes = Nodes::database();
+    nodes.sim.put_by_force(|app| app.program = Program::Shell("v2".into()));
+    assert!(nodes.record().policy().rollback);
+    nodes.sim.apply(Command::RecoverCluster { lost: Vec::new(), at: nodes.sim.now }).result.unwrap();
+    assert!(!nodes.record().policy().rollback);
+}
+
+#[test]
+fn the_masters_are_saved_again_when_a_rollout_has_finished() {
+    use crate::model::cluster::secret::SealedValue;
+    use crate::model::volumes::backup::{BackupChange, Destination};
+    let mut nodes = Nodes::database();
+    let settings = SealedValue { key: crate::model::ids::SecretKeyId::new("k"), sealed: String::new(), is_binary: false };
+    let destination = Destination { address: "/mnt".into(), key_id: "r".into(), settings, since: nodes.sim.now };
+    let change = Box::new(BackupChange::SetDestination { destination, key_before: nodes.sim.state.secret_key.clone() });
+    nodes.sim.apply(Command::ChangeBackups { change, at: nodes.sim.now }).result.unwrap();
+    nodes.sim.put_by_force(|app| app.program = Program::Shell("v2".into()));
+    let at_start = nodes.sim.state.last_change();
+    nodes.pass(5);
+    assert!(nodes.record().rollout.is_none() && at_start.is_some() && nodes.sim.state.last_change() > at_start);
+}
+
+#[test]
 fn the_last_status_of_the_stopped_instance_decides() {
-    for (was_ready, expected) in [(false, "v1: v1 | v1 v2"), (true, "v2: v1 v2 | v1")] {
+    for (was_ready, expected) in [(false, "v1: v1 | v1 v2!"), (true, "v2: v1 v2 | v1")] {
         let mut nodes = Nodes::database();
         nodes.deploy("v2", true);
         // The agent reports nothing until the deadline is over, and is not yet taken for unreachable.
@@ -464,7 +488,7 @@ fn a_system_with_reflinks_heals_by_default_and_never_fails_for_its_copy() {
     };
     let bad: Operation = |it| it.deploy("v2", true);
     for (has_reflinks, keep_data, operation, expected) in [
-        (true, None, bad, "v1: v1 | v1 v2"),
+        (true, None, bad, "v1: v1 | v1 v2!"),
         (true, None, slow, "v2: v1 v2 | v1"),
         (true, None, full, "v2: v1 v2"),
         (true, Some(OFF), bad, "v2: v1 v2"),

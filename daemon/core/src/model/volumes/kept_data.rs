@@ -10,7 +10,7 @@
 //! Invariants:
 //! * No instance or `beforeDeploy` of a new version starts while its copy is due.
 //! * Data only returns by itself if nothing but that version has had it since the copy, and that version has never been ready.
-//! * What a return replaces stays as a copy. It has no end if an operator has asked for the return, because it has real writes.
+//! * What a return replaces stays as a copy. It has no end, because even a version that has never been ready may have done real work.
 //! * Only a copy with a [`KeptCopy`] expires, and only while its volume is available and no rollout needs it.
 
 use crate::model::ids::{AgentId, AppId, GroupId, TaskId, VolumeId};
@@ -94,8 +94,8 @@ pub struct KeptCopy {
     pub app: AppId,
     /// The version of that app which the data belongs to.
     pub version: Timestamp,
-    /// The directory that it was copied from. `None`: it is what a failed version has left, and no rollback returns to it.
-    pub source: Option<VolumeId>,
+    /// The directory that it was copied from.
+    pub source: VolumeId,
     /// When the volume had this data.
     pub at: Timestamp,
     /// When it expires.

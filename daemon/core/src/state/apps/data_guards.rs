@@ -137,7 +137,7 @@ impl ClusterState {
 
     /// The versions of an app that copies belong to. They are not removed.
     pub(in crate::state) fn versions_with_data(&self, record: &AppRecord) -> Vec<Timestamp> {
-        let kept = self.copies.kept.values().filter(|kept| kept.app == record.app.id && kept.source.is_some());
+        let kept = self.copies.kept.values().filter(|kept| kept.app == record.app.id);
         kept.map(|kept| kept.version).chain(record.guard().map(|guard| guard.version)).collect_vec()
     }
 
@@ -175,6 +175,15 @@ impl ClusterState {
     pub(in crate::state) fn forbid_return(&mut self, id: &AppId) {
         if let Some(guard) = self.apps.get(id).and_then(AppRecord::guard).filter(|guard| guard.is_on_trial()).cloned() {
             self.set_guard(id, Some(DataGuard { may_return: false, stage: GuardStage::Copied, ..guard }));
+        }
+    }
+
+    /// After a recovery, each new version may have served, even one whose copy is still due here.
+    pub(in crate::state) fn forbid_all_returns(&mut self) {
+        let guards = self.apps.values().filter_map(|record| Some((record.app.id.clone(), record.guard()?.clone())));
+        for (id, guard) in guards.collect_vec() {
+            let stage = if guard.is_ending() { GuardStage::Copied } else { guard.stage.clone() };
+            self.set_guard(&id, Some(DataGuard { may_return: false, stage, ..guard }));
         }
     }
 

@@ -213,6 +213,7 @@ impl ClusterState {
         if self.apps.get(id).is_none_or(|record| record.rollout.is_none()) {
             return;
         }
+        self.note_finished_rollout();
         let Some(record) = self.apps.get_mut(id) else { return };
         let secrets: Vec<SecretRef> =
             record.healthy_version().into_iter().flat_map(|app| app.options.secrets()).cloned().collect_vec();

@@ -61,6 +61,7 @@ impl ClusterState {
             self.revoke_node(id, at);
         }
         self.forget_transfers();
+        self.forbid_all_returns();
         // The lost masters may have replaced or promoted each round. The listings of the nodes show what is left.
         self.standbys.clear();
         self.note_restore_of_masters();

@@ -191,6 +191,13 @@ impl ClusterState {
         }
     }
 
+    /// Makes a backup of the masters due. The one after the change has the rollout in progress, and restored masters would roll that back.
+    pub(in crate::state) fn note_finished_rollout(&mut self) {
+        if let Some(before) = self.last_change() {
+            self.backups.changed_at = Some(before + Millis(1));
+        }
+    }
+
     /// The lost masters may have had later changes, and backups of data that belongs to these.
     pub(in crate::state) fn note_restore_of_masters(&mut self) {
         self.backups.restored_up_to = self.last_change();

@@ -28,7 +28,7 @@ pub struct KeptSet<'a> {
 impl KeptSet<'_> {
     /// Whether a rollback can return to it.
     pub fn is_usable(&self) -> bool {
-        self.kept.source.is_some() && self.copies.len() == self.kept.count
+        self.copies.len() == self.kept.count
     }
 }
 
@@ -56,7 +56,7 @@ impl ClusterState {
     /// An agent that was downgraded would not remember that the new version has been ready.
     pub fn is_set_intact(&self, record: &AppRecord) -> bool {
         let has_source = |copy: &&Volume| {
-            let source = self.copies.kept.get(&copy.id).and_then(|kept| self.volumes.get(kept.source.as_ref()?));
+            let source = self.copies.kept.get(&copy.id).and_then(|kept| self.volumes.get(&kept.source));
             source.is_some_and(|volume| volume.agent == copy.agent && self.can_copy(volume))
         };
         let set = record.guard().and_then(|guard| self.usable_set(&record.app.id, guard.set.as_ref()?));
@@ -239,7 +239,7 @@ impl ClusterState {
         let (count, version, until) = (volumes.len(), guard.version, events.at + guard.period);
         for volume in volumes {
             let Some((copy, _)) = copy_of(&volume) else { continue };
-            let source = Some(volume.id.clone());
+            let source = volume.id.clone();
             let kept = KeptCopy { set: set.to_owned(), count, app: app.clone(), version, source, at, until };
             self.copies.kept.insert(copy.id.clone(), kept);
             self.supersede(Volume { created_at: at, ..copy });
@@ -253,18 +253,9 @@ impl ClusterState {
     fn return_data(&mut self, app: &AppId, set: &str, is_automatic: bool, events: &mut EventSink) {
         let Some(KeptSet { kept, copies }) = self.usable_set(app, set) else { return };
         let (kept, ids) = (kept.clone(), copies.iter().map(|copy| copy.id.clone()).collect_vec());
-        let sources = ids.iter().filter_map(|id| self.copies.kept.get(id)?.source.clone()).collect_vec();
         ids.iter().for_each(|id| self.adopt(id, events));
-        let Some(record) = self.apps.share(app) else { return };
-        let Some(guard) = record.guard().filter(|_| is_automatic) else {
-            return self.leave_newer_versions(&record, &kept, events);
-        };
-        let (set, version, at) = (format!("{set}-failed"), record.app.version, events.at);
-        let left = KeptCopy { set, version, source: None, at, until: at + guard.period, ..kept };
-        for id in sources {
-            if self.copies.superseded.contains_key(&id) {
-                self.copies.kept.insert(id, left.clone());
-            }
+        if let Some(record) = self.apps.share(app).filter(|_| !is_automatic) {
+            self.leave_newer_versions(&record, &kept, events);
         }
     }
 

@@ -76,9 +76,7 @@ pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Vol
         version: volume.version.map(Into::into),
         standby: standbys::of_volume(state, volume, clock::now()),
         kept_until: kept.map(|kept| kept.until.into()),
-        kept_for: kept
-            .filter(|kept| kept.source.is_some())
-            .map(|kept| api::KeptFor { app: kept.app.to_string(), version: kept.version.into() }),
+        kept_for: kept.map(|kept| api::KeptFor { app: kept.app.to_string(), version: kept.version.into() }),
         transfer: volume.phase.transfer().map(transfer),
         last_error: if let Phase::Aborted(why) = &volume.phase { Some(why.clone()) } else { None },
         way_out: way_out(state, volume),
