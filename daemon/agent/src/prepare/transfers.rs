@@ -40,7 +40,7 @@ use tokio::net::unix::OwnedWriteHalf;
 use tokio::sync::{Semaphore, mpsc};
 use tracing::{info, warn};
 
-/// Most transfers at a time.
+/// Most transfers at a time. As many rounds of standbys can run beside them, so that these hold up no deployment and no move.
 const TRANSFERS_MAX: usize = 8;
 
 /// Most bytes that are read from the unit at a time.
@@ -133,6 +133,7 @@ struct Shared {
     facts: NodeFacts,
     droverd: String,
     permits: Semaphore,
+    round_permits: Semaphore,
     freezes: Freezes,
 }
 
@@ -192,7 +193,8 @@ impl TransferJob {
 impl Transfers {
     pub(crate) fn new(opener: StreamOpener, tree: Option<Tree>, facts: &NodeFacts, freezes: Freezes) -> Self {
         let (facts, droverd) = (facts.clone(), programs::droverd());
-        Self(Arc::new(Shared { opener, tree, facts, droverd, permits: Semaphore::new(TRANSFERS_MAX), freezes }))
+        let [permits, round_permits] = [TRANSFERS_MAX; 2].map(Semaphore::new);
+        Self(Arc::new(Shared { opener, tree, facts, droverd, permits, round_permits, freezes }))
     }
 
     /// Starts a transfer, whose streams have this name.
@@ -200,7 +202,11 @@ impl Transfers {
         let copied = transfer.order.volumes().iter().map(|volume| &volume.from);
         let volumes = copied.chain([&transfer.volume]).cloned().collect_vec();
         self.serve(name, volumes, ledger, systemd, move |running| async move {
-            let Ok(_permit) = running.shared.permits.try_acquire() else {
+            let permits = match transfer.order {
+                TransferOrder::SendRound { .. } | TransferOrder::ReceiveRound { .. } => &running.shared.round_permits,
+                _ => &running.shared.permits,
+            };
+            let Ok(_permit) = permits.try_acquire() else {
                 return interrupted(format!("{TRANSFERS_MAX} transfers of volumes are in progress already"));
             };
             let Err(last) = running.transfer(transfer).await;

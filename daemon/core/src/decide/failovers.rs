@@ -148,7 +148,7 @@ impl Failover<'_> {
 fn node_of<'a>(state: &'a ClusterState, of: &StandbyId) -> Option<(&'a Agent, StandbyPolicy, Millis)> {
     let app = &state.apps.get(&of.app).filter(|record| of.instance < record.app.instances)?.app;
     let (policy, failover) = (app.standby?, app.standby?.failover?);
-    let volume = state.volumes_of_instance(&of.owner(), of.instance).next()?;
+    let volume = state.volumes_with_standby(of).next()?;
     Some((state.agents.get(&volume.agent)?, policy, failover))
 }
 

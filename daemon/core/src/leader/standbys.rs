@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Most rounds at a time. They all pass through the leader.
 const ROUNDS_MAX: usize = 32;
 
-/// Most rounds at a time with the volumes of one node. That leaves it transfers for moves and backups.
+/// Most rounds at a time with the volumes of one node. Each of them freezes an instance and reads the disk.
 const ROUNDS_PER_NODE_MAX: usize = 3;
 
 /// The pause after the first failed round. It doubles with each further one, up to `every`.

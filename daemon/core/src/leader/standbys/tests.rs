@@ -216,6 +216,15 @@ fn only_a_whole_round_of_all_volumes_replaces_a_standby() {
 }
 
 #[test]
+fn a_volume_that_a_restore_has_left_behind_prevents_no_round_and_no_promotion() {
+    const RESTORED: &str = "add w wal, lose a, import v c, switch, round 1";
+    let shown = after(RESTORED).shown();
+    assert!(shown.contains("w@a =v--1@b "), "{shown}");
+    let shown = after(&format!("{RESTORED}, lose c, promote 1")).shown();
+    assert!(shown.starts_with("v--1@b w@a "), "{shown}");
+}
+
+#[test]
 fn an_empty_volume_does_not_replace_a_standby_with_data() {
     check("round 1, begin 2, end 2 v--2", "v@a =v--1@b -v--2@b");
     check("begin 1, end 1 v--1, begin 2, end 2 v--2", "v@a =v--2@b -v--1@b");

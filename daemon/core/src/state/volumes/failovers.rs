@@ -12,7 +12,7 @@ use itertools::Itertools;
 impl ClusterState {
     /// The tasks that may change a volume of an instance, each once for each of these volumes.
     pub fn writers_of<'a>(&'a self, of: &StandbyId) -> impl Iterator<Item = &'a Task> + use<'a> {
-        self.volumes_of_instance(&of.owner(), of.instance).flat_map(|volume| {
+        self.volumes_with_standby(of).flat_map(|volume| {
             let writes =
                 |task: &&Task| task.spec.options.volumes.iter().any(|it| it.may_write() && it.id() == Some(&volume.id));
             self.tasks_of_volume(&volume.id).filter(writes)
@@ -23,13 +23,12 @@ impl ClusterState {
     pub(super) fn may_end_leases(&self, of: &StandbyId, lost_since: Timestamp) -> bool {
         let is_lost =
             |volume: &Volume| self.agents.get(&volume.agent).and_then(|agent| agent.reachability.since()) == Some(lost_since);
-        self.volumes_of_instance(&of.owner(), of.instance).all(is_lost)
-            && self.writers_of(of).all(|task| task.spec.options.write_lease.is_some())
+        self.volumes_with_standby(of).all(is_lost) && self.writers_of(of).all(|task| task.spec.options.write_lease.is_some())
     }
 
     /// Expunges all tasks of the volumes, also those of an absent agent, which count as running. The agent stops readers when it returns.
     pub(super) fn end_leases(&mut self, of: &StandbyId, events: &mut EventSink) {
-        let volumes = self.volumes_of_instance(&of.owner(), of.instance).map(|volume| volume.id.clone()).collect_vec();
+        let volumes = self.volumes_with_standby(of).map(|volume| volume.id.clone()).collect_vec();
         let users = volumes.iter().flat_map(|id| self.tasks_of_volume(id)).flat_map(|task| self.runs_in(task).chain([task]));
         let users: Vec<TaskId> = users.map(|task| task.id.clone()).collect_vec();
         let message = format!("its node did not answer until the leases had ended, so {of} fails over to its standby");

@@ -46,9 +46,19 @@ impl ClusterState {
         instances.filter_map(|of| self.standby_policy(&of).map(|policy| (of, policy)))
     }
 
-    /// The volumes that a round copies: all of the instance that a task may have written, also those that its definition no longer names.
+    /// The volumes that a promotion replaces: those of an instance, also those that its definition no longer names. One of the latter that a
+    /// restore has left on another node does not count, because it would prevent each round and each failover.
+    pub fn volumes_with_standby<'a>(&'a self, of: &StandbyId) -> impl Iterator<Item = &'a Volume> + use<'a> {
+        let requests = self.requests_of(&of.owner());
+        let all = self.volumes_of_instance(&of.owner(), of.instance).collect_vec();
+        let named = all.iter().filter(|volume| requests.iter().any(|request| request.names(volume)));
+        let homes = named.map(|volume| &volume.agent).collect_vec();
+        all.into_iter().filter(move |volume| homes.is_empty() || homes.contains(&&volume.agent))
+    }
+
+    /// The volumes that a round copies: [those](Self::volumes_with_standby) that a task may have written.
     pub fn volumes_of_round(&self, of: &StandbyId) -> Vec<&Volume> {
-        self.volumes_of_instance(&of.owner(), of.instance).filter(|volume| !volume.is_new).collect_vec()
+        self.volumes_with_standby(of).filter(|volume| !volume.is_new).collect_vec()
     }
 
     /// The directories of all whole rounds. A round in progress shares most blocks with these.
@@ -157,7 +167,7 @@ impl ClusterState {
         if !self.is_agent_up(&whole.agent) {
             return Err(VolumeConflict::TargetLost { host: whole.host.clone() });
         }
-        let volumes = self.volumes_of_instance(&of.owner(), of.instance).collect_vec();
+        let volumes = self.volumes_with_standby(of).collect_vec();
         // Rounds also fail if a node that is up has lost the data.
         let may_be_corrupt = *fence == Fence::Vouched && standby.failures > 0;
         if let Some(volume) = volumes.first().filter(|_| !may_be_corrupt && volumes.iter().all(|it| self.is_available(it))) {
@@ -185,7 +195,7 @@ impl ClusterState {
     pub(super) fn promote(&mut self, Promotion { of, .. }: &Promotion, events: &mut EventSink) {
         let Some(Standby { whole: Some(whole), begun, .. }) = self.take_standby(of) else { return };
         self.discard_round(begun);
-        for old in self.volumes_of_instance(&of.owner(), of.instance).cloned().collect_vec() {
+        for old in self.volumes_with_standby(of).cloned().collect_vec() {
             self.kill_users(&old.id, &format!("its volume {old} is replaced with the standby on {}", whole.host), events);
             self.take_volume(&old.id);
             if let Some(directory) = whole.directory_of(&old.name) {
