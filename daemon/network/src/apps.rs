@@ -47,6 +47,15 @@ pub(crate) fn add_rules(table: &mut Table, plan: &Plan) -> Vec<String> {
     [format!("ip daddr @refusing {REFUSE}")].into_iter().chain(unknown).collect()
 }
 
+/// Returns the rule that cuts [fenced](Plan::fenced) instances off, also at their own addresses and on open connections. One whose machine
+/// was paused would otherwise respond again after its failover.
+pub(crate) fn refuse_fenced(table: &mut Table, plan: &Plan) -> String {
+    // The address of an instance in its node's network is that of the node.
+    let own = plan.fenced.values().flatten().filter(|address| plan.range.contains(**address));
+    table.sets.insert("fenced".to_owned(), Set::of_addresses(own));
+    format!("ip daddr @fenced {REFUSE}")
+}
+
 /// The filters for the flows that would keep going to an instance that has left since `before`. Open connections of TCP may finish,
 /// unless their instance is [fenced](Plan::fenced).
 /// An app that the plan lacks says nothing about its instances: in a large cluster, the node has only stopped using it.

@@ -88,9 +88,9 @@ impl Network {
     /// Opens the router, or makes it. If the plan's range collides with the node's network, nothing is changed.
     pub(crate) fn open(plan: &Plan, key_file: &Path) -> Result<Self, Error> {
         let (path, layout) = (Path::new(ROUTER_NAMESPACE), layout(plan));
-        // Unlike the router, this file outlasts a reboot.
-        let (range_file, range) = (key_file.with_extension("range"), plan.range.to_string());
-        let is_new = is_new_range(plan.range, &range_file);
+        let used = used_range(key_file);
+        // A range that has grown is not new.
+        let is_new = !used.is_some_and(|used| used.overlaps(plan.range));
         let router = match Namespace::open(path).filter(|_| range_of_router(plan).is_some()) {
             Some(router) => router,
             None => {
@@ -103,8 +103,10 @@ impl Network {
                 router
             }
         };
-        if is_new && let Err(error) = fs::write(&range_file, range) {
-            eprintln!("ignoring that {} cannot be written: {error}", range_file.display());
+        if used != Some(plan.range)
+            && let Err(error) = fs::write(range_file(key_file), plan.range.to_string())
+        {
+            eprintln!("ignoring that {} cannot be written: {error}", range_file(key_file).display());
         }
         let mut network = Self {
             tasks: TaskLinks::read(&router)?,
@@ -394,9 +396,10 @@ fn layout(plan: &Plan) -> String {
     format!("{} {}", plan.range, plan.subnet)
 }
 
-/// Gives the plan the range of the router if the node cannot use its own, so that the rest of the plan is still applied. Returns why.
-pub(crate) fn keep_usable_range(plan: &mut Plan) -> Option<String> {
-    let former = range_of_router(plan).filter(|former| *former != plan.range)?;
+/// Gives the plan the node's former range if the node cannot use the new one, so that the rest of the plan is still applied. Returns why.
+pub(crate) fn keep_usable_range(plan: &mut Plan, key_file: &Path) -> Option<String> {
+    let before_boot = || used_range(key_file).filter(|used| used.contains(plan.subnet.address()));
+    let former = range_of_router(plan).or_else(before_boot).filter(|former| *former != plan.range)?;
     let surroundings = Surroundings::read().map_err(|error| error.to_string());
     let obstacle = surroundings.map_or_else(Some, |surroundings| surroundings.collision(plan.range, false))?;
     plan.range = former;
@@ -408,9 +411,13 @@ fn range_of_router(plan: &Plan) -> Option<Subnet> {
     fs::read_to_string(LAYOUT).ok()?.strip_suffix(&format!(" {}", plan.subnet))?.parse().ok()
 }
 
-/// Whether the node has used neither this range nor one from which it has grown. `file` has the last one.
-fn is_new_range(range: Subnet, file: &Path) -> bool {
-    !fs::read_to_string(file).ok().and_then(|text| text.parse().ok()).is_some_and(|used: Subnet| used.overlaps(range))
+/// Has the last range of the router. Unlike the router, it outlasts a reboot.
+fn range_file(key_file: &Path) -> PathBuf {
+    key_file.with_extension("range")
+}
+
+fn used_range(key_file: &Path) -> Option<Subnet> {
+    fs::read_to_string(range_file(key_file)).ok()?.parse().ok()
 }
 
 fn udp_ports(plan: &Plan) -> BTreeSet<(u16, Ipv4Addr)> {

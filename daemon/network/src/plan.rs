@@ -74,7 +74,7 @@ pub struct Plan {
     /// The instances to which each of these addresses leads. Without one, its clients are refused.
     #[serde(default)]
     pub apps: Apps,
-    /// The instances whose open connections through these addresses are closed.
+    /// The instances behind these addresses that nothing may reach any more, not even on an open connection.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fenced: Apps,
     /// Whether it only has the apps that the node has asked for.

@@ -63,6 +63,7 @@ pub(crate) fn of_router(plan: &Plan, own: &[Ipv4Addr]) -> Table {
     // The addresses of the subnet that have no task are routed there.
     forward.push(format!("oifname \"lo\" {REFUSE}"));
     forward.extend(refusals::of_missing_nodes(&mut table, plan));
+    forward.push(apps::refuse_fenced(&mut table, plan));
     forward.extend(KNOWN.map(str::to_owned));
     forward.extend(apps::add_rules(&mut table, plan));
     forward.extend([

@@ -187,7 +187,7 @@ impl Service<'_> {
             return Ok(false);
         }
         let Some(mut plan) = Plan::read(self.plan_file)? else { return Ok(false) };
-        let refused_range = network::keep_usable_range(&mut plan);
+        let refused_range = network::keep_usable_range(&mut plan, self.key_file);
         let is_new = self.plan.as_ref() != Some(&plan) || self.refused_range != refused_range;
         (self.plan, self.read_from, self.refused_range) = (Some(plan), file, refused_range);
         Ok(is_new)

@@ -30,7 +30,8 @@ impl TaskNamespaces {
     /// reuses the inode of a namespace that has ended.
     pub(crate) fn find() -> Result<(BTreeMap<String, Namespace>, BTreeSet<String>), Error> {
         let (mut found, mut unmounted, mut gone) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
-        for name in names_in(RECORDS)? {
+        // 0.2.0 mounts a namespace at its name, and leaves the record of an earlier one. That mount stays for as long as its task.
+        for name in names_in(RECORDS)?.into_iter().filter(|name| path_of(name).is_symlink() || !path_of(name).exists()) {
             if let Some(namespace) = Namespace::open(&record_of(&name)) {
                 found.insert(name, namespace);
                 continue;
@@ -48,8 +49,6 @@ impl TaskNamespaces {
                 found.insert(name, namespace);
             }
         }
-        // 0.2.0 mounts a namespace at its name. That mount stays for as long as its task.
-        gone.retain(|name| path_of(name).is_symlink() || !path_of(name).exists());
         gone.iter().for_each(|name| eprintln!("no process has kept the network namespace of {name}"));
         Ok((found, gone))
     }

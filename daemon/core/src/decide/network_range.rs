@@ -4,6 +4,7 @@
 //! range renumbers the network, and waits until no task has an address.
 
 use crate::model::cluster::ability::Ability;
+use crate::model::cluster::agent::AgentInfo;
 use crate::model::cluster::feature::Feature;
 use crate::model::cluster::network::NetworkSettings;
 use crate::state::ClusterState;
@@ -49,6 +50,17 @@ pub fn settings(
     (NetworkSettings { range, node_prefix, first_range, ..*configured }, Some(obstacle))
 }
 
+/// Keeps the tasks of the network away from a node that connects with an older release after the range has grown. That node expects the
+/// addresses of apps in another part of the range.
+pub(crate) fn exclude_old_node(state: &ClusterState, info: &mut AgentInfo) {
+    if state.network.is_some_and(|settings| settings.first_range.is_some())
+        && !info.can(Ability::LargeNetworks)
+        && let Some(network) = &mut info.network
+    {
+        network.problem = Some("its drover is too old for a range that has grown; install the newer one there".to_owned());
+    }
+}
+
 fn obstacle(state: &ClusterState, settings: &NetworkSettings) -> Option<Obstacle> {
     if !state.has(Feature::GrownNetworks) {
         return Some(Obstacle::ClusterVersion);
@@ -58,9 +70,7 @@ fn obstacle(state: &ClusterState, settings: &NetworkSettings) -> Option<Obstacle
         let mut addresses = info.address.into_iter().chain(endpoint.map(|endpoint| endpoint.ip()));
         match addresses.find(|address| matches!(address, IpAddr::V4(address) if settings.range.contains(*address))) {
             Some(address) => Some(Obstacle::NodeInside(info.host.clone(), address)),
-            None => {
-                (agent.addresses.is_some() && !info.can(Ability::LargeNetworks)).then(|| Obstacle::OldNode(info.host.clone()))
-            }
+            None => (info.network.is_some() && !info.can(Ability::LargeNetworks)).then(|| Obstacle::OldNode(info.host.clone())),
         }
     })
 }

@@ -105,11 +105,13 @@ pub(super) fn add(state: &ClusterState, configured: &NetworkSettings, problems: 
     let up = state.agents.values().filter(|agent| agent.is_up());
     problems.add(
         Kind::NetworkBroken,
-        up.filter_map(|agent| Some((&agent.info.host, problem_of(state, agent)?))).collect_vec(),
-        |(host, problem)| {
+        up.filter_map(|agent| Some((&agent.info, problem_of(state, agent)?))).collect_vec(),
+        |(info, problem)| {
+            let host = &info.host;
+            let of_edge = if info.is_edge { " If its edge does not reach them, it responds with 503." } else { "" };
             Some(Warning {
                 because: Some(sentence(&problem)),
-                next: Some("Tasks on the cluster network start on other nodes, or wait.".to_owned()),
+                next: Some(format!("Tasks on the cluster network start on other nodes, or wait.{of_edge}")),
                 remedy: Some("drover network".to_owned()),
                 ..warning(SubjectKind::Node, host, Severity::Warning, format!("node {host} gives no task an address"))
             })

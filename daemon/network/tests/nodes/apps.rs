@@ -4,6 +4,7 @@ use super::lab::{Node, Place, echoes, task};
 use super::{WIREGUARD, pair};
 use drover_network::{ROUTER_NAMESPACE, Transport};
 use std::collections::BTreeSet;
+use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, UdpSocket};
 use std::time::Duration;
 
@@ -72,6 +73,14 @@ fn check(transport: Transport, of_node: &str) {
     lead(&mut one, &[]);
     client.is_refused(APP);
     open.iter().for_each(echoes);
+
+    let (own, far) = ("10.208.2.3:80", Ipv4Addr::new(10, 208, 2, 3));
+    let mut direct = client.reaches(own, "10.208.1.4");
+    one.plan.fenced.insert(ADDRESS, [far].into());
+    one.apply();
+    client.is_refused(own);
+    let echo = direct.write_all(b"x").and_then(|()| direct.read(&mut [0]));
+    assert_eq!(echo.map_err(|error| error.kind()), Err(ErrorKind::ConnectionReset), "a fenced instance keeps no client");
 }
 
 #[test]

@@ -1,12 +1,30 @@
 //! A network whose range grows, and whose nodes know only some of the others.
 
-use super::lab::{Node, Place, echoes, subnet, task, wait_until};
+use super::lab::{Node, PLAN, Place, echoes, subnet, task, wait_until};
 use super::{WIREGUARD, pair};
 use drover_core::model::cluster::network::Subnet;
-use drover_network::{Peer, ROUTER_NAMESPACE, Transport, wanted_subnets};
+use drover_network::{Peer, ROUTER_NAMESPACE, Transport, refresh, wanted_subnets};
 use std::io::ErrorKind;
 use std::net::{TcpStream, UdpSocket};
 use std::time::Duration;
+
+#[test]
+#[ignore = "needs root"]
+fn a_node_that_cannot_use_the_larger_range_keeps_its_last_one_after_a_reboot() {
+    let switch = Place::switch();
+    let mut node = Node::new(&switch, 1, Transport::Routes);
+    node.place.sh("ip route add 10.1.0.0/16 via 192.0.2.9");
+    for (start, prefix) in [(208, 12), (128, 9), (0, 8)] {
+        node.plan.range = Subnet::around([10, start, 0, 0].into(), prefix);
+        assert_eq!(node.apply().problem.is_some(), prefix == 8);
+    }
+    // The router is made again.
+    node.place.sh(&format!("rm {PLAN}"));
+    node.place.run(refresh).unwrap();
+    node.place.sh("rm -f /run/drover-network/layout");
+    assert!(node.apply().problem.unwrap().contains("collides with the route to 10.1.0.0/16"));
+    assert!(node.place.sh("ip route").contains("10.128.0.0/9"));
+}
 
 #[test]
 #[ignore = "needs root"]

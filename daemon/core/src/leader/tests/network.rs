@@ -281,6 +281,12 @@ fn a_range_grows_under_its_tasks_once_the_cluster_and_its_nodes_support_that() {
     let grown = ("10.9.0.0/25".to_owned(), Some(subnet("10.9.0.0/28")));
     assert_eq!(configure(&mut sim, "10.9.0.0/25", ""), grown);
     assert_eq!((kept(&sim), sim.state.nodes_max(&sim.state.network.unwrap())), (before.clone(), 7));
+    for (abilities, is_excluded) in [(Ability::names_of_this_release(), false), (BTreeSet::new(), true)] {
+        let info = Box::new(AgentInfo { abilities, boot_id: "next".into(), ..AgentInfo::clone(&sim.state.agents["d1"].info) });
+        let mut session = Session::new(info.id.clone(), Millis(1000), sim.clock());
+        let effect = session.handle(SessionInput::Hello(info), &sim.state, sim.clock());
+        assert_eq!(format!("{effect:?}").contains("too old for a range that has grown"), is_excluded, "{effect:?}");
+    }
     assert_eq!(configure(&mut sim, "10.9.0.64/26", "addresses that would change"), grown);
     assert_eq!(sim.apply(Command::RemoveAgent { agent: AgentId::new("d1"), at: sim.now }).result, Ok(()));
     assert_eq!(configure(&mut sim, "10.9.0.64/26", ""), full);
