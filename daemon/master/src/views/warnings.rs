@@ -405,6 +405,7 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
         {
             Some(Warning {
                 since: Some(failure.at.into()),
+                detail: is_down.then(|| "it is down".to_owned()),
                 because: Some(sentence(&failure.reason)),
                 next: Some("No further instance is replaced until it is applied again or rolled back.".to_owned()),
                 remedy: Some(format!("drover why {id}")),
