@@ -169,7 +169,8 @@ class Shop:
         missing = orders.items() - self._read_orders().rows.items()
         assert not missing, f"the backup lacks the orders {sorted(missing)}"
         # Without standbys, each directory on the nodes must belong to a volume or a copy that the masters list.
-        for app, change in {DATABASE: {}, diary.APP: {"env": {"IS_READY": "yes"}}}.items():
+        # A rollback of the diary on a busy machine would bring its standby back.
+        for app, change in {DATABASE: {}, diary.APP: {"env": {"IS_READY": "yes"}, "rollout": {"deadline": "PT5M"}}}.items():
             status, answer = self.cluster.ask("PUT", f"/v2/apps{app}?force=true", {"standby": False, **change})
             assert status < 300, (app, status, answer)
         eventually("the standbys are removed", lambda: not self._get("/v2/deployments"), 300)

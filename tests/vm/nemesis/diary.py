@@ -40,7 +40,7 @@ def begin(cluster: Cluster) -> None:
         "cmd": COMMAND,
         "env": {"IS_READY": "yes"},
         "volumes": [{"name": "data", "path": "data"}],
-        "healthChecks": [{"protocol": "COMMAND", "command": {"value": 'test "$IS_READY" = yes'}, "intervalSeconds": 3}],
+        "healthChecks": [{"protocol": "COMMAND", "command": {"value": 'test "$IS_READY" = yes'}, "intervalSeconds": 3, "delaySeconds": 0}],
         "taskKillGracePeriodSeconds": GRACE_SECONDS,
         "standby": STANDBY,
         "rollout": {"deadline": "PT12S", "rollback": True, "keepData": "PT10M"},
