@@ -274,7 +274,7 @@ mod tests {
         let corrupt = whole.replacen("unswept", "unsw\u{0}ept", 1) + &whole;
         expect_error(&corrupt, "a1", "line 2, is corrupt");
         expect_error(&whole, "a2", "belongs to agent a1");
-        expect_error(&whole.replace("\"format\":1", "\"format\":2"), "a1", "format 2");
+        expect_error(&whole.replace("\"format\":1", "\"format\":3"), "a1", "format 3");
     }
 
     #[test]
