@@ -7,6 +7,7 @@
 use super::edges::{Drain, Edges, router_delay};
 use super::reported::{limit_info, limit_status};
 use crate::decide::failovers;
+use crate::decide::network_range;
 use crate::model::apps::app::Backoff;
 use crate::model::cluster::ability::Ability;
 use crate::model::cluster::agent::{ABSENCE_MAX, AgentInfo, Reachability};
@@ -198,7 +199,7 @@ impl Session {
                 self.is_stopping = info.is_stopping;
                 self.hello = (state.version < ClusterVersion(supported_version())).then(|| (state.version, info.clone()));
                 info.limit_to(state.version);
-                crate::decide::network_range::exclude_old_node(state, &mut info);
+                network_range::exclude_old_node(state, &mut info);
                 let is_known = state.agents.get(&info.id).is_some_and(|agent| agent.is_up() && *agent.info == *info);
                 if is_known || self.is_removed(state) {
                     (Pending::Admission, Vec::new())

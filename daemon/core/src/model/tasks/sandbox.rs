@@ -27,7 +27,7 @@ pub use hidden::{KEPT_OF_SYSTEMD, NOTIFY_SOCKET, hide};
 pub use image::check_with_image;
 pub(crate) use image::resolve_with_image;
 pub use paths::{OF_DROVER, SERVICES};
-pub(crate) use paths::{OF_SERVERS, plain as plain_path};
+pub(crate) use paths::{OF_SERVERS, in_run, plain as plain_path};
 pub use privileges::privileges;
 pub use property::{PropertyError, credentials, may_notify, notifies_ready};
 pub(crate) use property::{stack_limit, start_timeout};

@@ -2,7 +2,7 @@
 
 use crate::model::cluster::permissions::{Privilege, overlaps};
 use crate::model::tasks::container::Network;
-use crate::model::tasks::sandbox::SERVICES;
+use crate::model::tasks::sandbox::{SERVICES, in_run};
 use crate::model::tasks::task_options::OneOffKind;
 use crate::model::tasks::template::Template;
 use std::fmt;
@@ -64,10 +64,7 @@ impl fmt::Display for WayOut {
 }
 
 fn way_out_of(privilege: &Privilege) -> Option<WayOut> {
-    let has_service = |path: &str| {
-        let path = path.strip_prefix("/var").filter(|rest| rest.starts_with("/run")).unwrap_or(path);
-        SERVICES.iter().any(|service| overlaps(path, service))
-    };
+    let has_service = |path: &str| SERVICES.iter().any(|service| overlaps(in_run(path), service));
     match privilege {
         Privilege::Container { .. } => Some(WayOut::Privileged),
         Privilege::Capability(name) if CAPABILITIES.contains(&name.as_str()) => Some(WayOut::Capability(name.clone())),

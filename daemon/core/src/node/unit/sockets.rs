@@ -71,8 +71,7 @@ pub(super) fn hide(properties: &mut BTreeMap<String, PropertyValue>, spec: &Task
 
 /// A path of a property, with `/run` for `/var/run`.
 fn real_path(path: &str) -> String {
-    let path = plain_path(path);
-    if is_within(&path, "/var/run") { path.replacen("/var", "", 1) } else { path }
+    sandbox::in_run(&plain_path(path)).to_owned()
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Paths that are special to the sandbox.
 
+use crate::model::cluster::permissions::is_within;
 use itertools::Itertools;
 
 /// Sockets and directories of services that accept requests from root or from their own user. A task gets access by
@@ -42,4 +43,9 @@ pub(super) const SYSTEMD: &str = "/run/systemd";
 pub(crate) fn plain(path: &str) -> String {
     let parts = path.trim_start_matches(['-', '+']).split('/').filter(|part| !part.is_empty());
     format!("/{}", parts.collect_vec().join("/"))
+}
+
+/// Replaces the link `/var/run` at the start of a plain path by `/run`.
+pub(crate) fn in_run(path: &str) -> &str {
+    path.strip_prefix("/var").filter(|rest| is_within(rest, "/run")).unwrap_or(path)
 }
