@@ -267,6 +267,33 @@ fn restored_masters_do_not_give_data_that_may_be_migrated_to_the_old_version() {
 }
 
 #[test]
+fn restored_masters_start_no_old_version_without_kept_data_either() {
+    for has_command in [false, true] {
+        let mut nodes = Nodes::new(false, |app| {
+            with_volume(app);
+            app.rollout = RolloutPolicy { keep_data: None, ..POLICY };
+        });
+        let command = OneOffCommand { program: Program::Shell("m".into()), timeout: Millis(60_000) };
+        nodes.sim.put_by_force(|app| {
+            (app.program, app.before_deploy) = (Program::Shell("v2".into()), has_command.then(|| Box::new(command)));
+        });
+        nodes.sim.apply(Command::RecoverCluster { lost: Vec::new(), at: nodes.sim.now }).result.unwrap();
+        nodes.sim.connect("b1");
+        // The lost masters have replaced the old instance, and all that starts now fails.
+        for _ in 0..60 {
+            for task in nodes.sim.state.tasks.values().cloned().collect::<Vec<_>>() {
+                let status = Box::new(nodes.sim.status(&task.id, 9, TaskState::Failed));
+                nodes.sim.apply(Command::RecordStatus { agent: task.agent, status, at: nodes.sim.now }).result.unwrap();
+            }
+            nodes.sim.pass(1000);
+            nodes.sim.decide_and_apply();
+            assert!(nodes.sim.state.tasks.values().all(|task| line(&task.spec.program) != "v1"), "{has_command}");
+        }
+        assert!(nodes.record().has_failed_rollout() && line(&nodes.record().app.program) == "v2", "{has_command}");
+    }
+}
+
+#[test]
 fn the_masters_are_saved_again_when_a_rollout_has_finished() {
     use crate::model::cluster::secret::SealedValue;
     use crate::model::volumes::backup::{BackupChange, Destination};

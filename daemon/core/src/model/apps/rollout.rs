@@ -70,6 +70,9 @@ pub struct Rollout {
     /// Whether the app was scaled meanwhile. Then its number of instances also applies to the healthy version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_scaled: bool,
+    /// Whether the masters were recovered meanwhile. The lost ones may have finished it, so it is not rolled back by itself.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recovered: bool,
     /// The time of the last progress. In [`RolloutPhase::CanaryUp`], since when the canaries have been up.
     pub since: Timestamp,
     /// The highest number of new instances that were up together. Only counted with a deadline, or if a seat is lost.

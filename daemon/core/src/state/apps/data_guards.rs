@@ -1,7 +1,7 @@
 //! Which rollouts [keep data](crate::model::volumes::kept_data), which volumes that covers, and whether the data may still return by itself.
 
 use crate::model::apps::app::App;
-use crate::model::apps::rollout::{RolloutPhase, RolloutPolicy};
+use crate::model::apps::rollout::{RolloutPhase, RolloutPolicy, SeatUse};
 use crate::model::cluster::ability::Ability;
 use crate::model::cluster::feature::Feature;
 use crate::model::ids::AppId;
@@ -34,7 +34,8 @@ impl AppRecord {
 
     /// The policy that its rollout follows now.
     pub fn policy(&self) -> RolloutPolicy {
-        let own = self.app.rollout;
+        let is_recovered = self.rollout.as_ref().is_some_and(|rollout| rollout.is_recovered);
+        let own = RolloutPolicy { rollback: self.app.rollout.rollback && !is_recovered, ..self.app.rollout };
         let Some(guard) = self.guard().filter(|guard| guard.stops) else { return own };
         if !guard.is_default {
             // The old code would get data that it may not understand.
@@ -178,12 +179,23 @@ impl ClusterState {
         }
     }
 
-    /// After a recovery, each new version may have served, even one whose copy is still due here.
+    /// After a recovery, each new version may have served and migrated its data, even one whose copy is still due here.
     pub(in crate::state) fn forbid_all_returns(&mut self) {
-        let guards = self.apps.values().filter_map(|record| Some((record.app.id.clone(), record.guard()?.clone())));
-        for (id, guard) in guards.collect_vec() {
-            let stage = if guard.is_ending() { GuardStage::Copied } else { guard.stage.clone() };
-            self.set_guard(&id, Some(DataGuard { may_return: false, stage, ..guard }));
+        let records = self.apps.values().filter(|record| record.rollout.is_some() && self.has(Feature::KeptData));
+        for (id, seats) in records.map(|record| (record.app.id.clone(), self.seats_with_data(record))).collect_vec() {
+            let Some(rollout) = self.apps.get_mut(&id).and_then(|record| record.rollout.as_mut()) else { continue };
+            if let Some(guard) = &mut rollout.guard {
+                guard.may_return = false;
+                if guard.is_ending() {
+                    guard.stage = GuardStage::Copied;
+                }
+            }
+            if rollout.phase != RolloutPhase::Failed && !rollout.is_rollback {
+                rollout.is_recovered = true;
+                for seat in seats {
+                    rollout.seats.insert(seat, SeatUse::Updated);
+                }
+            }
         }
     }
 

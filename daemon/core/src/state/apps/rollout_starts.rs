@@ -72,6 +72,7 @@ impl ClusterState {
             waits: false,
             is_rollback: continued.map_or(is_rollback, |rollout| rollout.is_rollback),
             is_scaled,
+            is_recovered: continued.is_some_and(|rollout| rollout.is_recovered),
             since: at,
             up: 0,
             breaks: 0,

@@ -141,6 +141,13 @@ impl ClusterState {
         !vacant.is_empty() && !vacant.iter().any(is_open)
     }
 
+    /// The seats in which the healthy version has data, while the current one has not come up.
+    pub(in crate::state) fn seats_with_data(&self, record: &AppRecord) -> Vec<String> {
+        let Some(healthy) = record.fallback().filter(|app| app.has_seats() && app.has_data()) else { return Vec::new() };
+        let taken = self.instances_of_app(&record.app.id).map(|it| seat_of(&it.task().spec, &it.task().agent));
+        taken.chain(self.vacant_seats(record, healthy).into_iter().map(|(seat, _)| seat)).collect_vec()
+    }
+
     /// Must be called when a task is launched, and when it has terminated.
     pub(in crate::state) fn record_seat(&mut self, task: &Task) {
         let Some(record) = task.spec.instance_of().and_then(|id| self.apps.get(id)) else { return };
