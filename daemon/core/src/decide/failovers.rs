@@ -50,6 +50,8 @@ pub struct Failover<'a> {
 pub enum Obstacle {
     /// Its agent does not enforce leases.
     OldAgent,
+    /// The node with this name would keep its connections to the old instance, which could then accept writes.
+    OldPeer(String),
     /// This task writes its volumes and was launched without a lease.
     NoLease(TaskId),
     /// A drain has stopped it, and has left its volumes on the node. The last round may lack its last writes.
@@ -157,7 +159,16 @@ fn unleased(state: &ClusterState, of: &StandbyId, agent: &Agent) -> Option<Obsta
     if !agent.info.can(Ability::WriteLeases) {
         return Some(Obstacle::OldAgent);
     }
-    state.writers_of(of).find(|task| task.spec.options.write_lease.is_none()).map(|task| Obstacle::NoLease(task.id.clone()))
+    let writer = state.writers_of(of).find(|task| task.spec.options.write_lease.is_none());
+    writer.map(|task| Obstacle::NoLease(task.id.clone())).or_else(|| old_peer(state, of))
+}
+
+/// Nodes of the releases without leases do not close their connections to a lost instance.
+fn old_peer(state: &ClusterState, of: &StandbyId) -> Option<Obstacle> {
+    let is_on_network = state.apps.get(&of.app)?.app.options.network.is_some();
+    let connects = |agent: &&Agent| agent.info.is_edge || (is_on_network && agent.addresses.is_some());
+    let old = state.agents.values().filter(connects).find(|agent| agent.is_up() && !agent.info.can(Ability::WriteLeases))?;
+    Some(Obstacle::OldPeer(old.info.host.clone()))
 }
 
 fn is_stopped_by_drain(state: &ClusterState, of: &StandbyId, agent: &Agent) -> bool {

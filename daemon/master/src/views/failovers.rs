@@ -57,7 +57,7 @@ fn instances<'a>(state: &'a ClusterState, app: &App) -> impl Iterator<Item = Sta
 fn blocked(Failover { of, agent, lost_since, wait, promotion }: &Failover<'_>, now: Timestamp) -> Option<Warning> {
     let (obstacle, host) = (promotion.as_ref().err().filter(|_| *lost_since + *wait <= now)?, &agent.info.host);
     let next = match obstacle {
-        Obstacle::OldAgent | Obstacle::NoLease(_) => {
+        Obstacle::OldAgent | Obstacle::OldPeer(_) | Obstacle::NoLease(_) => {
             format!(
                 "Start {host}. Or make sure that it is off, and promote the standby with `drover volumes promote {of} --force`."
             )
@@ -90,6 +90,7 @@ fn unprepared(state: &ClusterState, of: &StandbyId) -> Option<Warning> {
             "Its replacement gets a lease. Restart the app, or wait for the run to finish.".to_owned(),
             format!("drover why {task}"),
         ),
+        Obstacle::OldPeer(peer) => (format!("Upgrade drover on {peer}."), format!("drover nodes show {peer}")),
         _ => (format!("Upgrade drover on {host}, then restart {}.", of.app), format!("drover nodes show {host}")),
     };
     Some(Warning {
@@ -124,6 +125,7 @@ fn past(state: &ClusterState, now: Timestamp) -> impl Iterator<Item = (&Volume, 
 fn cause(obstacle: &Obstacle, host: &str) -> String {
     match obstacle {
         Obstacle::OldAgent => format!("the drover on {host} is too old to enforce a lease"),
+        Obstacle::OldPeer(peer) => format!("the drover on {peer} is too old to close its connections to the old instance"),
         Obstacle::NoLease(task) => format!("the task {task} writes its volumes, and was launched without a lease"),
         Obstacle::Drained => format!("a drain of {host} has stopped it, and its standby may lack its last writes"),
         Obstacle::NoRound => "no round of its standby has been completed".to_owned(),

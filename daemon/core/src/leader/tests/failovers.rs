@@ -65,6 +65,13 @@ impl Sim {
         self.apply(Command::AdmitAgent { info: Box::new(info), at: self.now }).result.unwrap();
     }
 
+    fn add_old_edge(&mut self) {
+        self.connect("e1");
+        let mut info = AgentInfo { is_edge: true, ..AgentInfo::clone(&self.state.agents["e1"].info) };
+        info.abilities.remove(Ability::WriteLeases.as_str());
+        self.apply(Command::AdmitAgent { info: Box::new(info), at: self.now }).result.unwrap();
+    }
+
     fn drain_node_of_standby(&mut self) {
         self.drain("a1", Some(Millis::from_secs(3600)));
     }
@@ -154,9 +161,10 @@ fn an_unreachable_instance_loses_its_clients_if_it_has_a_lease_even_while_it_can
 #[test]
 fn only_an_operator_promotes_what_is_unsafe_too_old_or_useless() {
     let is_unleased = |obstacle: &Obstacle| matches!(obstacle, Obstacle::NoLease(_));
-    let cases: [(Operation, Operation, IsExpected); 5] = [
+    let cases: [(Operation, Operation, IsExpected); 6] = [
         (Sim::remove_leases_from_agent, |sim| sim.connect("b1"), is_unleased),
         (|_| {}, Sim::remove_leases_from_agent, |obstacle| *obstacle == Obstacle::OldAgent),
+        (|_| {}, Sim::add_old_edge, |obstacle| *obstacle == Obstacle::OldPeer("e1".into())),
         (|_| {}, |sim| sim.pass(90_001), |it| *it == Obstacle::TooOld { age: Millis(90_001), max: Millis(90_000) }),
         (
             |_| {},
