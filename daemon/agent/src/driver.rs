@@ -605,13 +605,16 @@ impl Driver {
         }
     }
 
-    /// Removes the environment files of tasks that have terminated.
+    /// Removes the environment files of tasks that have terminated, and releases their generations of NixOS.
     fn remove_environments(&self) {
         let tasks = self.state.ledger().tasks.iter();
         let needed =
             tasks.filter(|(_, task)| !task.is_terminal()).map(|(id, _)| environment_file_name(id)).collect::<BTreeSet<_>>();
         if let Err(error) = runtime::retain_environments(&self.environments, &needed) {
             warn!(%error, "cannot remove environment files of terminated tasks, trying again: {error}");
+        }
+        if let Some(Err(error)) = self.store.as_ref().map(|store| store.retain_systems(&needed)) {
+            warn!(%error, "cannot remove garbage collector roots of terminated tasks, trying again: {error}");
         }
     }
 

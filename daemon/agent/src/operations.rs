@@ -18,8 +18,9 @@ use drover_core::model::tasks::resources::Scalars;
 use drover_core::model::tasks::sandbox::Manager;
 use drover_core::model::tasks::task::{TaskSpec, Workload};
 use drover_core::node::unit::{
-    ContentsPlan, DownloadPlan, FetchPlan, Ledger, ListedUnit, NodeFacts, ObservedUnit, PropertyValue, PullPlan, StartError,
-    UnitPlan, is_unit_of_a_task, limits, plan_lease, sandbox_directory, slices_for_one, volume_directory,
+    CURRENT_SYSTEM, ContentsPlan, DownloadPlan, FetchPlan, Ledger, ListedUnit, NodeFacts, ObservedUnit, PropertyValue,
+    PullPlan, StartError, UnitPlan, environment_file_name, has_own_run, is_unit_of_a_task, limits, plan_lease,
+    sandbox_directory, slices_for_one, volume_directory,
 };
 use drover_core::node::{CallError, Completion, Effect, FetchOutcome, STARTS_MAX, StartOutcome};
 use drover_systemd::{Error, LogFieldFiles, StartResult, Systemd, UnitChangeReceiver, journal};
@@ -233,6 +234,11 @@ impl Operations {
         let lease = spec.as_ref().and_then(|spec| plan_lease(&task, spec, &self.facts, &self.droverd));
         if let Some(spec) = &spec {
             bypass_nscd(&task, spec, &self.facts.runtime, &mut plan);
+            if let Some(store) = self.store.as_ref().filter(|_| spec.image.is_none() && has_own_run(spec))
+                && let Err(error) = store.keep_system(&environment_file_name(&task), CURRENT_SYSTEM.as_ref())
+            {
+                warn!(task_id = %task, %error, "cannot protect the programs of {task} from the garbage collector of Nix: {error}");
+            }
         }
         self.run(Some(&self.starts), async move {
             let _guard = metrics::STARTING.inc_until_dropped([]);

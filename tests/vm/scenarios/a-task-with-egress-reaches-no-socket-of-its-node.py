@@ -61,7 +61,14 @@ with subtest("only a task without egress reaches the sockets, and one that may r
 
 with subtest("the tasks keep the rest of their sandbox"):
     for name in ("/web", "/closed", "/covered"):
-        assert run_in(name, "cat /run/secrets/key; ! touch /run/new 2>/dev/null") == "word"
+        run_in(name, "test ! -e /run/secrets && ! touch /run/new 2>/dev/null")
         run_in(name, "getent hosts open.drover.internal && test -S /run/systemd/journal/socket")
     run_in("/closed", "touch /var/lib/mysql/mysql.sock")
     assert run_in("/covered", "cat /run/covered.conf") == "setting"
+
+if node.execute("test -L /run/current-system")[0] == 0:
+    with subtest("the garbage collector of Nix leaves them their generation of NixOS, as long as they exist"):
+        ROOTS = "find /nix/var/nix/gcroots/drover -name 'system-of-*' -lname $(readlink -f /run/current-system) | wc -l"
+        t.assertEqual(node.succeed(ROOTS).strip(), "3")
+        master.succeed("drover apps delete /web --yes")
+        node.wait_until_succeeds(f"test $({ROOTS}) = 2", timeout=SOON)

@@ -15,7 +15,7 @@ use drover_core::model::cluster::node_upgrade::{
     BootState, LOG_LINES_MAX, RUNS_COMMAND, SWITCHES_CLOSURE, UNIT, UpgradeOrder, UpgradeReport,
 };
 use drover_core::model::tasks::store_paths;
-use drover_core::node::unit::PropertyValue as V;
+use drover_core::node::unit::{CURRENT_SYSTEM, PropertyValue as V};
 use drover_files::Durability;
 use drover_systemd::{RunResult, Systemd, journal};
 use drover_transport::client::error_chain;
@@ -32,7 +32,6 @@ use tracing::info;
 const REBOOT_REQUIRED: &str = "/run/reboot-required";
 
 /// The system that NixOS runs.
-const CURRENT_SYSTEM: &str = "/run/current-system";
 
 const PATH: &str = "PATH=/run/current-system/sw/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 

@@ -43,6 +43,9 @@ const DAEMON_SOCKET: &str = "daemon-socket/socket";
 const ROOTS: &str = "gcroots/drover";
 const GC_LOCK: &str = "gc.lock";
 
+/// The start of the names of [roots for a task's generation of NixOS](Store::keep_system). No store path starts so.
+const SYSTEM_ROOT: &str = "system-of-";
+
 /// Most fetch units at a time, in total and for one app or job. Others wait.
 const FETCHES_MAX: usize = 8;
 const FETCHES_PER_WORKLOAD_MAX: usize = FETCHES_MAX / 2;
@@ -95,19 +98,48 @@ impl Store {
         Self { closures: Some(closures), ..self }
     }
 
-    /// Keeps roots for exactly these paths and removes all others.
+    /// Keeps roots for exactly these paths and removes those of all others.
     ///
     /// # Errors
     /// The roots cannot be read or changed.
     pub(crate) fn set_roots(&self, needed: &BTreeSet<&StorePath>) -> io::Result<()> {
         let names: BTreeSet<&str> = needed.iter().map(|path| path.name()).collect();
+        self.retain_roots(|name| names.contains(name) || name.starts_with(SYSTEM_ROOT))?;
+        needed.iter().try_for_each(|path| self.add_root(path))
+    }
+
+    /// Protects the generation of NixOS that `link` leads to now, in place of the one that `owner` had. Does nothing on other systems.
+    ///
+    /// # Errors
+    /// The link cannot be read, or the root cannot be changed.
+    pub(crate) fn keep_system(&self, owner: &str, link: &Path) -> io::Result<()> {
+        let system = match link.canonicalize() {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            system => system?,
+        };
+        let root = self.state.join(ROOTS).join(format!("{SYSTEM_ROOT}{owner}"));
+        if root.is_symlink() {
+            std::fs::remove_file(&root)?;
+        }
+        symlink(system, root)
+    }
+
+    /// Releases the generations of all other owners.
+    ///
+    /// # Errors
+    /// The roots cannot be read or changed.
+    pub(crate) fn retain_systems(&self, owners: &BTreeSet<String>) -> io::Result<()> {
+        self.retain_roots(|name| name.strip_prefix(SYSTEM_ROOT).is_none_or(|owner| owners.contains(owner)))
+    }
+
+    fn retain_roots(&self, stays: impl Fn(&str) -> bool) -> io::Result<()> {
         for root in self.state.join(ROOTS).read_dir()? {
             let root = root?;
-            if !root.file_name().to_str().is_some_and(|name| names.contains(name)) {
+            if !root.file_name().to_str().is_some_and(&stays) {
                 std::fs::remove_file(root.path())?;
             }
         }
-        needed.iter().try_for_each(|path| self.add_root(path))
+        Ok(())
     }
 
     fn add_root(&self, path: &StorePath) -> io::Result<()> {
@@ -400,6 +432,25 @@ mod tests {
     fn paths(names: &[&str]) -> BTreeSet<StorePath> {
         let text: String = names.iter().map(|name| format!("/nix/store/{}-{name} ", "a".repeat(32))).collect();
         in_text(&text).collect()
+    }
+
+    #[test]
+    fn a_task_keeps_the_system_of_its_last_start() {
+        let nix = Nix::new();
+        let (link, root) = (nix.root.path().join("current"), nix.root.path().join("var").join(ROOTS).join("system-of-t"));
+        nix.store.keep_system("t", &link).unwrap();
+        assert!(!root.is_symlink());
+        for name in ["first", "second"] {
+            create_dir(nix.root.path().join(name)).unwrap();
+            symlink(name, &link).unwrap();
+            nix.store.keep_system("t", &link).unwrap();
+            std::fs::remove_file(&link).unwrap();
+            nix.store.set_roots(&paths(&["bash"]).iter().collect()).unwrap();
+            nix.store.retain_systems(&["t".to_owned()].into()).unwrap();
+            assert!(root.read_link().unwrap().ends_with(name));
+        }
+        nix.store.retain_systems(&BTreeSet::new()).unwrap();
+        assert_eq!(nix.roots(), ["bash"]);
     }
 
     #[test]

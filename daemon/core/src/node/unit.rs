@@ -79,6 +79,7 @@ pub use reconcile::{ReconcileInput, UnitAction, reconcile};
 pub use scratch::planned_scratch;
 pub use shared::{check_host_volume, check_paths_of_node, check_shared_directory};
 pub use slices::{MemoryUse, SUMMED_PROPERTIES, SliceSettings, SliceSums, memory_shortage, task_slice_settings};
+pub use sockets::{CURRENT_SYSTEM, has_own_run};
 pub use status::{DerivedStatus, EXIT_CREDENTIALS, StartError, status_of, status_of_rejected_start};
 pub use volumes::{
     PlannedVolume, VIEWS, VolumeRecord, check_volume_path, disk_limit, is_volume_id, planned_volumes, real_sandbox,

@@ -13,22 +13,20 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The directory in which services have their sockets.
 pub(super) const RUN: &str = "/run";
 
-/// The programs, drivers and secrets of NixOS. None of them has a socket.
-const KEPT: &[&str] = &[
-    "/run/agenix",
-    "/run/booted-system",
-    "/run/current-system",
-    "/run/keys",
-    "/run/opengl-driver",
-    "/run/secrets",
-    "/run/wrappers",
-];
+/// The link to the programs of NixOS. A task with its own [`RUN`] keeps the generation of its start, so the agent protects that.
+pub const CURRENT_SYSTEM: &str = "/run/current-system";
+
+/// The programs, drivers and keys of NixOS. None of them has a socket.
+const KEPT: &[&str] = &["/run/booted-system", CURRENT_SYSTEM, "/run/keys", "/run/opengl-driver", "/run/wrappers"];
+
+/// Links to generations that each switch of NixOS deletes. A mount would then be empty, so only rehearsals get them, which are short.
+const SECRETS: &[&str] = &["/run/agenix", "/run/secrets"];
 
 /// It resolves all names of hosts. But on NixOS, only it knows the name of a dynamic user.
 const NSCD: &str = "/run/nscd";
 
 /// Whether a task without an image has its own [`RUN`].
-pub(super) fn has_own_run(spec: &TaskSpec) -> bool {
+pub fn has_own_run(spec: &TaskSpec) -> bool {
     spec.options.egress.is_some()
 }
 
@@ -57,8 +55,9 @@ pub(super) fn hide(properties: &mut BTreeMap<String, PropertyValue>, spec: &Task
     sandbox::append(properties, "InaccessiblePaths", hidden.map(|path| format!("-{path}")).collect_vec());
 
     // A rehearsal must find the users that its original finds.
-    let nscd = (!egress.is_empty() || is_copy(spec.workload.name())).then_some(NSCD);
-    let kept = KEPT.iter().copied().chain(nscd).filter(is_free).collect_vec();
+    let is_rehearsal = is_copy(spec.workload.name());
+    let nscd = (!egress.is_empty() || is_rehearsal).then_some(NSCD);
+    let kept = KEPT.iter().chain(SECRETS.iter().filter(|_| is_rehearsal)).copied().chain(nscd).filter(is_free).collect_vec();
     let written = granted.iter().map(String::as_str).filter(|path| is_within(path, RUN) && *path != RUN).collect_vec();
     for (name, paths) in [("BindReadOnlyPaths", kept), ("BindPaths", written)] {
         for path in paths {
@@ -111,7 +110,7 @@ mod tests {
             ("/web", None, &[][..], &[][..], &[RUN][..]),
             ("/web", closed.clone(), &[], &[RUN], &[]),
             ("/web", open, &[], &[RUN], &[NSCD]),
-            ("/rehearsal--1a2b3c4d/web", closed.clone(), &[], &[RUN], &[NSCD]),
+            ("/rehearsal--1a2b3c4d/web", closed.clone(), &[], &[RUN], &["/run/agenix", "/run/secrets", NSCD]),
             ("/web", closed, &["/run/web.conf"], &["/run/drover-files/node/run"], &[]),
         ] {
             let found = view(id, egress, files);
