@@ -108,12 +108,21 @@ pub(super) fn add(state: &ClusterState, configured: &NetworkSettings, problems: 
         up.filter_map(|agent| Some((&agent.info, problem_of(state, agent)?))).collect_vec(),
         |(info, problem)| {
             let host = &info.host;
-            let of_edge = if info.is_edge { " If its edge does not reach them, it responds with 503." } else { "" };
+            // A full subnet or range breaks no route.
+            let is_broken_edge = info.is_edge && info.network.as_ref().is_some_and(|network| network.problem.is_some());
+            let (severity, message, of_edge) = match is_broken_edge {
+                true => (
+                    Severity::Error,
+                    format!("edge {host} may not reach the apps on the cluster network"),
+                    "It responds with 503 for those that it does not reach. ",
+                ),
+                false => (Severity::Warning, format!("node {host} gives no task an address"), ""),
+            };
             Some(Warning {
                 because: Some(sentence(&problem)),
-                next: Some(format!("Tasks on the cluster network start on other nodes, or wait.{of_edge}")),
+                next: Some(format!("{of_edge}Tasks on the cluster network start on other nodes, or wait.")),
                 remedy: Some("drover network".to_owned()),
-                ..warning(SubjectKind::Node, host, Severity::Warning, format!("node {host} gives no task an address"))
+                ..warning(SubjectKind::Node, host, severity, message)
             })
         },
     );

@@ -9,7 +9,7 @@ use crate::http::drover::tests as jobs;
 use crate::http::drover::{drains, why};
 use crate::http::listing::Listed;
 use crate::http::task_index::TaskIndex;
-use drover_api::drover::{AppItem, DrainedApp, Master, MasterRole, NextRun, Rollout, Warning};
+use drover_api::drover::{AppItem, DrainedApp, Master, MasterRole, NextRun, Rollout, Severity, Warning};
 use drover_core::decide::change::{self, Edit};
 use drover_core::decide::services::EdgeReport;
 use drover_core::leader::edges::Edges;
@@ -17,6 +17,7 @@ use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch, Scheduler};
 use drover_core::model::apps::app::{App, Constraint, Operator, UnreachableStrategy, UpgradeStrategy};
 use drover_core::model::cluster::ability::Ability;
 use drover_core::model::cluster::agent::{Cordon, Drain, unreserved};
+use drover_core::model::cluster::network::{NetworkSettings, NodeNetwork};
 use drover_core::model::cluster::notice::{self, Notice};
 use drover_core::model::ids::{AgentId, AppId, DeploymentId, JobName, RunId, TaskId};
 use drover_core::model::jobs::job::{Cause, Job, JobRecord, Run, RunState, Trigger};
@@ -813,6 +814,18 @@ fn edges_that_are_stuck_or_down_lead_to_warnings() {
         "HAProxy is not running on edge n1\nThe edge accepts no connection until HAProxy is started. After a planned stop, it first finishes its requests.\n\
          systemctl status droverd-haproxy   # on n1\n",
     );
+}
+
+#[test]
+fn a_broken_network_is_an_error_on_an_edge() {
+    for (is_edge, expected) in [(false, Severity::Warning), (true, Severity::Error)] {
+        let (mut cluster, settings) = (Cluster::new(&["n1"]), NetworkSettings::default());
+        cluster.apply(Command::SetNetwork { settings: settings.clone(), at: cluster.now.time });
+        let mut info = Box::new(cluster.state.agents["n1"].info.as_ref().clone());
+        (info.is_edge, info.network) = (is_edge, Some(NodeNetwork { problem: Some("no wg".into()), ..NodeNetwork::default() }));
+        cluster.apply(Command::AdmitAgent { info, at: cluster.now.time });
+        assert_eq!(super::network::network_warnings(&cluster.state, &settings)[0].severity, Some(expected));
+    }
 }
 
 #[test]

@@ -403,12 +403,18 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
         AppState::Failing
             if let Some(failure) = row.record.failed_rollout.as_ref().filter(|_| row.record.has_failed_rollout()) =>
         {
+            let (next, command) = match failure.is_consequence() {
+                true => {
+                    ("It does not continue by itself. When that cause is gone, apply it again or restart it.", "apps restart")
+                }
+                false => ("No further instance is replaced until it is applied again or rolled back.", "why"),
+            };
             Some(Warning {
                 since: Some(failure.at.into()),
                 detail: is_down.then(|| "it is down".to_owned()),
                 because: Some(sentence(&failure.reason)),
-                next: Some("No further instance is replaced until it is applied again or rolled back.".to_owned()),
-                remedy: Some(format!("drover why {id}")),
+                next: Some(next.to_owned()),
+                remedy: Some(format!("drover {command} {id}")),
                 ..build(Severity::Warning, format!("the rollout of {id} has failed"))
             })
         }

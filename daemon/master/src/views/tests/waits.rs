@@ -47,6 +47,31 @@ fn an_app_names_the_dependency_that_holds_it_up() {
 }
 
 #[test]
+fn an_app_that_was_held_back_names_the_command_that_continues_it() {
+    let mut cluster = Cluster::new(&["n1"]);
+    let edit = |(path, program, dependency): (&str, &str, Option<&str>)| {
+        let mut app = App::new(AppId::parse(path).unwrap(), Program::Shell(program.into()));
+        (app.instances, app.rollout.deadline) = (1, Some(Millis::from_secs(10)));
+        app.dependencies.extend(dependency.map(str::to_owned));
+        (app.id.clone(), Edit::Put(Box::new(app)))
+    };
+    let (edits, deployment) =
+        ([("/db", "false", None), ("/web", "true", Some("/db"))].map(edit).into(), DeploymentId::new("d"));
+    let request = change::Request { edits, force: false, kill_first: BTreeSet::new(), deployment, now: cluster.now.time };
+    cluster.apply(change::plan(&cluster.state, request).unwrap().command());
+    cluster.run(60);
+    cluster.put("/db", |app| app.program = Program::Shell("true".into()));
+    cluster.run(60);
+    assert_eq!(cluster.app("/web").1.unwrap().remedy.as_deref(), Some("drover apps restart /web"));
+
+    let (edits, deployment) = ([(AppId::parse("/web").unwrap(), Edit::Restart)].into(), DeploymentId::new("r"));
+    let request = change::Request { edits, force: false, kill_first: BTreeSet::new(), deployment, now: cluster.now.time };
+    cluster.apply(change::plan(&cluster.state, request).unwrap().command());
+    cluster.run(60);
+    assert_eq!(why_of(&cluster, "/web").summary, "its instance runs");
+}
+
+#[test]
 fn a_running_restore_is_shown_as_the_only_reason() {
     let mut cluster = Cluster::new(&["n1"]);
     let info = AgentInfo { abilities: Ability::names_of_this_release(), ..AgentInfo::clone(&cluster.state.agents["n1"].info) };
