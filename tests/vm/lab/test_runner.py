@@ -84,6 +84,11 @@ class Running(unittest.TestCase):
         self.assertEqual((verdict.passed, verdict.failed, verdict.flaky), (8, [], []))
         self.assertEqual(set(Counter(systemd for _, systemd, _ in self.played).values()), {4})
 
+    def test_a_scenario_with_many_machines_leaves_the_shared_queue(self):
+        queue = Queue([*self.chosen, dataclasses.replace(self.chosen[0], masters=24)], ["252"])
+        self.assertEqual([turn.scenario.masters for turn in queue.split_off_large()], [24])
+        self.assertEqual([turn.scenario.name for turn in queue], self.names)
+
     def test_one_lab_runs_at_a_time_during_an_overload_or_with_that_limit(self):
         for options in ({"load": lambda: 50}, {"limit": 1}):
             self.run_with({}, **options)

@@ -11,6 +11,8 @@ from .suites import Suite, anywhere
 
 # When this many scenarios have failed twice, the other failed ones are not repeated: the cause is probably not a flaky test.
 SECOND_FAILURES_MAX = 3
+# A scenario with more machines overloads the processors by itself, so that those beside it would miss their time limits.
+SHARING_MACHINES_MAX = 12
 
 
 @dataclass(frozen=True)
@@ -43,6 +45,13 @@ class Queue:
 
     def count_for(self, version: str) -> int:
         return sum(version == turn.version for turn in self._turns)
+
+    def split_off_large(self) -> "Queue":
+        """Moves the turns that need the processors for themselves into a queue of their own."""
+        large = Queue([], [])
+        large._turns = [turn for turn in self._turns if turn.scenario.masters + turn.scenario.agents > SHARING_MACHINES_MAX]
+        self._turns = [turn for turn in self._turns if turn not in large._turns]
+        return large
 
     def take(self, version: str, shape: list | tuple | None) -> Scenario | None:
         """Takes the next scenario for a lab with this version, whose machines have this shape. None if there is none left."""

@@ -16,11 +16,13 @@ FAULTS = {"refused": ["403"], "failing": ["500", "close", "503"], "hanging": ["h
 SETTINGS = {"maxFreeze": "1min", "check": 0}
 # Seconds between two requests for a state. The client's five in a second would take half of the processors.
 POLL = 2
+# Each restic derives its key first. If all clusters did that at once, it could take longer than drover waits for a response.
+AT_ONCE = 10
 
 
 def side_by_side(*functions):
     """Calls all of them, and then reports all that have failed."""
-    with ThreadPoolExecutor(len(functions)) as pool:
+    with ThreadPoolExecutor(AT_ONCE) as pool:
         calls = [pool.submit(function) for function in functions]
         for call in calls:
             call.add_done_callback(lambda call: call.exception() and log.log(f"failed: {call.exception()}"))
@@ -206,7 +208,8 @@ clusters = [Cluster(machine, *each) for machine, each in zip(masters, itertools.
 side_by_side(*(cluster.set_up for cluster in clusters))
 
 with subtest("each fault is reported during each operation, and every earlier backup restores"):
-    side_by_side(*(cluster.meet_faults for cluster in clusters))
+    slowest_first = sorted(clusters, key=lambda cluster: "hanging" not in cluster.path)
+    side_by_side(*(cluster.meet_faults for cluster in slowest_first))
 
 with subtest("backups fail while the bucket responds to each read with 404, and continue afterwards"):
     side_by_side(*(cluster.miss_all_objects for cluster in clusters if cluster.path.endswith("refused-read")))
