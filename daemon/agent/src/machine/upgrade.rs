@@ -31,8 +31,6 @@ use tracing::info;
 /// Debian's packages create this file if they need a reboot. So does the command of the NixOS module.
 const REBOOT_REQUIRED: &str = "/run/reboot-required";
 
-/// The system that NixOS runs.
-
 const PATH: &str = "PATH=/run/current-system/sw/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Writes the result to the file `$1` when the command has exited, and its output is in the journal.
