@@ -111,7 +111,8 @@ with subtest("a scheduled backup that is cancelled does not start again, and is 
     assert "the backup of /db:0 is cancelled" in backups("cancel /db")
     n1.wait_until_fails("pgrep -f 'sleep 1[d]'", timeout=SOON)
     assert generations("/db:0") == saved and not problems("backup_failed")
-    assert "nothing is in progress" in backups("cancel /db") and backup_set("/db:0")["nextAt"] > n1.succeed("date --utc +%FT%T")
+    # The volumes of the instances that were scaled away are due too, and may be saved now.
+    assert "nothing is in progress" in backups("cancel /db:0") and backup_set("/db:0")["nextAt"] > n1.succeed("date --utc +%FT%T")
     change("/db", {"backup": {"check": 0}})
     write("/db:data:0", "later")
 
