@@ -14,7 +14,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tempfile::{NamedTempFile, TempDir};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixStream};
+use tokio::net::{TcpSocket, TcpStream, UnixStream};
 
 /// Long enough for anything on a busy machine; nothing here should come near it.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -38,9 +38,12 @@ impl Drop for Master {
     }
 }
 
-async fn free_address() -> SocketAddr {
-    // Free again when the listener is dropped, and nobody else is likely to get it at once.
-    TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap()
+/// An address to listen on. A socket that is only bound keeps the kernel from giving its port to others, until the tests end.
+pub(crate) fn free_address() -> SocketAddr {
+    let socket = Box::leak(Box::new(TcpSocket::new_v4().unwrap()));
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    socket.local_addr().unwrap()
 }
 
 impl Master {
@@ -59,7 +62,7 @@ impl Master {
     /// Starts the first master of a cluster, and does not wait for it.
     pub(crate) async fn found(settings: &str, limits: &str) -> Self {
         let data_dir = tempfile::tempdir().unwrap();
-        let cluster = free_address().await;
+        let cluster = free_address();
         drover_pki::install_crypto_provider();
         drover_pki::directory::init_cluster(data_dir.path(), "m1", &cluster.to_string(), false).unwrap();
         Self::launch("m1", data_dir, cluster, settings, limits).await
@@ -67,14 +70,14 @@ impl Master {
 
     /// Starts the first master of a cluster whose authority has this key.
     pub(crate) async fn start_with_key(key: &AuthorityKey) -> Self {
-        let (data_dir, cluster) = (tempfile::tempdir().unwrap(), free_address().await);
+        let (data_dir, cluster) = (tempfile::tempdir().unwrap(), free_address());
         drover_pki::directory::first_master(data_dir.path(), "m1", &cluster.to_string(), Some(key)).unwrap();
         Self::run("m1", data_dir, cluster).await
     }
 
     /// Starts the only master of a cluster from its backup.
     pub(crate) async fn restore(backup: &Path) -> Self {
-        let (data_dir, cluster) = (tempfile::tempdir().unwrap(), free_address().await);
+        let (data_dir, cluster) = (tempfile::tempdir().unwrap(), free_address());
         drover_pki::backup::Backup::read(backup).unwrap().restore(data_dir.path(), "m1", &cluster.to_string()).unwrap();
         Self::run("m1", data_dir, cluster).await
     }
@@ -83,7 +86,7 @@ impl Master {
     pub(crate) async fn join(&self, name: &str) -> Self {
         let token = self.administer("POST /drover/v1/tokens", br#"{"role":"master","ttlSeconds":600,"uses":1}"#).await;
         let token = token.json()["token"].as_str().unwrap().parse().unwrap();
-        let (data_dir, cluster) = (tempfile::tempdir().unwrap(), free_address().await);
+        let (data_dir, cluster) = (tempfile::tempdir().unwrap(), free_address());
         let advertise = cluster.to_string();
         let options = JoinOptions { data_dir: data_dir.path(), role: Role::Master, name, advertise: Some(&advertise) };
         join(&token, &self.cluster.to_string(), options).await.unwrap();
@@ -97,7 +100,7 @@ impl Master {
     }
 
     async fn launch(name: &str, data_dir: TempDir, cluster: SocketAddr, settings: &str, limits: &str) -> Self {
-        let api = free_address().await;
+        let api = free_address();
         let config = data_dir.path().join("drover.toml");
         let text = format!(
             "name = {name:?}\ndata_dir = {:?}\n[master]\napi_listen = \"{api}\"\ncluster_listen = \"{cluster}\"\n\

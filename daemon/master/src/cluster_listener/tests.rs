@@ -27,7 +27,7 @@ use hyper::body::{Bytes, Frame, Incoming};
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Request, Response, StatusCode};
 use serde_json::json;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -64,6 +64,14 @@ fn no_clients() -> ClientHandler {
     Arc::new(|_, _| Box::pin(std::future::ready(())))
 }
 
+/// An address to listen on. A socket that is only bound keeps the kernel from giving its port to others, until the tests end.
+fn free_address() -> SocketAddr {
+    let socket = Box::leak(Box::new(TcpSocket::new_v4().unwrap()));
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    socket.local_addr().unwrap()
+}
+
 /// A machine with a master, which may be stopped.
 pub(crate) struct Machine {
     pub(crate) data_dir: tempfile::TempDir,
@@ -84,10 +92,8 @@ struct Running {
 }
 
 impl Machine {
-    pub(crate) async fn new(settings: Settings) -> Self {
-        // The port is free again when the listener is dropped, and it is unlikely that another process gets it immediately.
-        let address = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-        Self { data_dir: tempfile::tempdir().unwrap(), address, settings, running: None }
+    pub(crate) fn new(settings: Settings) -> Self {
+        Self { data_dir: tempfile::tempdir().unwrap(), address: free_address(), settings, running: None }
     }
 
     /// Creates a cluster. Returns its first master as soon as it leads.
@@ -97,7 +103,7 @@ impl Machine {
 
     /// The same, with another advertised address.
     pub(crate) async fn bootstrap_at(name: &str, settings: Settings, advertise: impl FnOnce(SocketAddr) -> String) -> Self {
-        let mut machine = Self::new(settings).await;
+        let mut machine = Self::new(settings);
         directory::init_cluster(machine.data_dir.path(), name, &advertise(machine.address), false).unwrap();
         machine.start().await.unwrap();
         machine.leads().await;
@@ -118,7 +124,7 @@ impl Machine {
         name: &str,
         advertise: impl FnOnce(SocketAddr) -> String,
     ) -> Self {
-        let mut machine = Self::new(through.settings).await;
+        let mut machine = Self::new(through.settings);
         let advertise = advertise(machine.address);
         let options = JoinOptions { data_dir: machine.data_dir.path(), role: Role::Master, name, advertise: Some(&advertise) };
         join(token, &through.address.to_string(), options).await.unwrap();
@@ -169,8 +175,8 @@ impl Machine {
     }
 
     /// Changes the advertised address, as a new configuration does.
-    pub(crate) async fn change_address(&mut self) {
-        self.address = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    pub(crate) fn change_address(&mut self) {
+        self.address = free_address();
         let advertise = Some(self.address.to_string());
         self.credentials().update_identity(|identity| identity.advertise = advertise).unwrap();
     }

@@ -5,7 +5,7 @@ use crate::support::{Reply, eventually, soon};
 use drover_api::routes::{Route, pattern};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
@@ -139,7 +139,7 @@ impl<'a> FrozenMaster<'a> {
         drover_pki::install_crypto_provider();
         let data_dir = tempfile::tempdir().unwrap();
         fill(data_dir.path());
-        let [api, cluster] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap()).map(|free| free.local_addr().unwrap());
+        let [api, cluster] = [(); 2].map(|()| crate::support::free_address());
         let config = data_dir.path().join("drover.toml");
         let text = format!(
             "name = \"n1\"\ndata_dir = {:?}\n[master]\napi_listen = \"{api}\"\ncluster_listen = \"{cluster}\"\n\

@@ -348,7 +348,7 @@ async fn a_master_may_change_its_address() {
     let leading = leader(&machines).await;
     for moving in [(leading + 1) % 3, leading] {
         machines[moving].stop().await;
-        machines[moving].change_address().await;
+        machines[moving].change_address();
         machines[moving].start().await.unwrap();
         let address = machines[moving].address.to_string();
         let knows = |members: &[Member]| members.iter().any(|member| member.address == address);
@@ -362,7 +362,7 @@ async fn a_master_may_change_its_address() {
 
     let mut alone = Machine::bootstrap("n1", SETTINGS).await;
     alone.stop().await;
-    alone.change_address().await;
+    alone.change_address();
     alone.start().await.unwrap();
     let address = alone.address.to_string();
     soon("the only master moved", alone.members_are(|members| members[0].address == address)).await;
@@ -387,7 +387,7 @@ async fn the_follower_of_two_masters_may_change_its_address() {
             first.start().await.unwrap();
         }
 
-        second.change_address().await;
+        second.change_address();
         second.start().await.unwrap();
         let address = second.address.to_string();
         soon("the new address", second.members_are(|members| members.iter().any(|member| member.address == address))).await;

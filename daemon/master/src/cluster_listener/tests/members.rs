@@ -323,7 +323,7 @@ async fn back_up_and_restore(mut first: Machine) {
     first.consensus().propose(weight(21)).await.unwrap();
     first.stop().await;
 
-    let mut second = Machine::new(SETTINGS).await;
+    let mut second = Machine::new(SETTINGS);
     let restored = Backup::read(&file).unwrap().restore(second.data_dir.path(), "n1", &second.address.to_string());
     restored.unwrap();
     second.start().await.unwrap();
