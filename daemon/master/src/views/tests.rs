@@ -820,7 +820,7 @@ fn edges_that_are_stuck_or_down_lead_to_warnings() {
 fn a_broken_network_is_an_error_on_an_edge() {
     for (is_edge, expected) in [(false, Severity::Warning), (true, Severity::Error)] {
         let (mut cluster, settings) = (Cluster::new(&["n1"]), NetworkSettings::default());
-        cluster.apply(Command::SetNetwork { settings: settings.clone(), at: cluster.now.time });
+        cluster.apply(Command::SetNetwork { settings, at: cluster.now.time });
         let mut info = Box::new(cluster.state.agents["n1"].info.as_ref().clone());
         (info.is_edge, info.network) = (is_edge, Some(NodeNetwork { problem: Some("no wg".into()), ..NodeNetwork::default() }));
         cluster.apply(Command::AdmitAgent { info, at: cluster.now.time });

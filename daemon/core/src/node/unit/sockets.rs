@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The directory in which services have their sockets.
 pub(super) const RUN: &str = "/run";
 
-/// The link to the programs of NixOS. A task with its own [`RUN`] keeps the generation of its start, so the agent protects that.
+/// The link to the programs of NixOS. A task with its own `/run` keeps the generation of its start, so the agent protects that.
 pub const CURRENT_SYSTEM: &str = "/run/current-system";
 
 /// The programs, drivers and keys of NixOS. None of them has a socket.
@@ -25,7 +25,7 @@ const SECRETS: &[&str] = &["/run/agenix", "/run/secrets"];
 /// It resolves all names of hosts. But on NixOS, only it knows the name of a dynamic user.
 const NSCD: &str = "/run/nscd";
 
-/// Whether a task without an image has its own [`RUN`].
+/// Whether a task without an image has its own `/run`.
 pub fn has_own_run(spec: &TaskSpec) -> bool {
     spec.options.egress.is_some()
 }
