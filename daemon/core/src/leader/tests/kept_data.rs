@@ -294,6 +294,33 @@ fn restored_masters_start_no_old_version_without_kept_data_either() {
 }
 
 #[test]
+fn a_failed_rollout_replaces_a_lost_instance_whose_data_the_healthy_version_must_not_get() {
+    for keep_data in [None, POLICY.keep_data] {
+        let mut nodes = Nodes::new(false, |app| {
+            with_volume(app);
+            app.rollout = RolloutPolicy { rollback: false, keep_data, ..POLICY };
+        });
+        nodes.deploy("v2", true);
+        while nodes.sim.state.tasks.is_empty() {
+            nodes.sim.pass(1000);
+            nodes.sim.decide_and_apply();
+        }
+        let task = nodes.sim.state.tasks.values().next().unwrap().clone();
+        nodes.sim.cut.insert(task.agent.clone());
+        nodes.sim.apply(Command::MarkAgentUnreachable { agent: task.agent.clone(), at: nodes.sim.now }).result.unwrap();
+        nodes.deploy("v3", false);
+        nodes.pass(30);
+        assert!(nodes.record().has_failed_rollout() && line(&task.spec.program) == "v2");
+
+        nodes.sim.cut.clear();
+        nodes.sim.connect("b1");
+        nodes.sim.report(&task.agent, &task.id, 9, TaskState::Lost);
+        nodes.pass(30);
+        assert_eq!(nodes.contents[&nodes.volume().id].join(" "), "v1 v2 v3", "{keep_data:?}");
+    }
+}
+
+#[test]
 fn the_masters_are_saved_again_when_a_rollout_has_finished() {
     use crate::model::cluster::secret::SealedValue;
     use crate::model::volumes::backup::{BackupChange, Destination};

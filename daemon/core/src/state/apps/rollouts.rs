@@ -316,6 +316,7 @@ impl ClusterState {
         }
         if let RolloutStep::FailRollout { failure, .. } = step {
             record.failed_rollout = Some(failure.clone());
+            self.reopen_updated_seats(id);
             self.cancel_before_deploys(id, events);
             let cause = if failure.restored.is_some() { Cause::RolledBack } else { Cause::Failed };
             let notice = Notice { task: failure.task.clone(), ..Notice::new(Subject::App(id.clone()), cause, events.at) };

@@ -5,9 +5,10 @@
 //! spread to the seats of old instances that crash.
 
 use crate::model::apps::app::App;
-use crate::model::apps::rollout::SeatUse;
+use crate::model::apps::rollout::{Held, Rollout, RolloutFailure, SeatUse};
 use crate::model::cluster::agent::Agent;
-use crate::model::ids::AgentId;
+use crate::model::cluster::feature::Feature;
+use crate::model::ids::{AgentId, AppId};
 use crate::model::table::Table;
 use crate::model::tasks::task::{Task, TaskSpec};
 use crate::model::volumes::volume::{VolumeOwner, VolumeRequest};
@@ -157,7 +158,7 @@ impl ClusterState {
         let is_lost = task.state.is_terminal() && task.kill.as_ref().is_none_or(|kill| kill.is_for_drain || kill.is_for_health);
         let used = match before == Some(SeatUse::Updated) || task.app_version() > Some(healthy.version) {
             // A rollback may have released the seat while its instance was stopping.
-            true if task.state.is_terminal() => return,
+            true if task.state.is_terminal() => return self.reopen_updated_seats(&record.app.id.clone()),
             true => Some(SeatUse::Updated),
             false => is_lost.then_some(SeatUse::Lost),
         };
@@ -168,6 +169,24 @@ impl ClusterState {
                 Some(used) => rollout.seats.insert(seat, used),
                 None => rollout.seats.remove(&seat),
             };
+        }
+    }
+
+    /// Lets the version of a failed rollout take the vacant seats whose data the healthy version must not get, because nothing else can
+    /// run there. The rollout has counted their instances as old ones if these had a version in between.
+    pub(in crate::state) fn reopen_updated_seats(&mut self, id: &AppId) {
+        let Some(record) = self.apps.get(id).filter(|it| it.has_failed_rollout() && self.has(Feature::KeptData)) else {
+            return;
+        };
+        let has_waited = record.failed_rollout.as_deref().is_some_and(RolloutFailure::is_consequence);
+        let vacant = self.vacant_count(record, SeatUse::Updated);
+        if vacant == 0 || has_waited || record.preparation().is_some() || !record.fallback().is_some_and(App::has_data) {
+            return;
+        }
+        let needed = self.present_instances(record).new + vacant;
+        if let Some(Rollout { kept, .. }) = self.apps.get_mut(id).and_then(|record| record.rollout.as_deref_mut()) {
+            let moved = needed.saturating_sub(kept.new).min(kept.old);
+            *kept = Held { new: kept.new + moved, old: kept.old - moved };
         }
     }
 
