@@ -129,7 +129,12 @@ class Frames:
         return index, events
 
 
-def merged(segments: list[Segment]) -> tuple[dict[int, list[dict]], list[str], list[tuple[int, int]]]:
+def _has_all_of(newer: list[dict], older: list[dict]) -> bool:
+    """Whether these are the same events, except for members that a newer release has added."""
+    return len(newer) == len(older) and all(old.items() <= new.items() for new, old in zip(newer, older, strict=True))
+
+
+def merged(segments: list[Segment], has_two_releases: bool = False) -> tuple[dict[int, list[dict]], list[str], list[tuple[int, int]]]:
     """Returns all entries by index, the violations, and the ranges of the log that no subscriber received."""
     entries: dict[int, list[dict]] = {}
     seen_by: dict[int, str] = {}
@@ -144,7 +149,9 @@ def merged(segments: list[Segment]) -> tuple[dict[int, list[dict]], list[str], l
                 faults.append(f"{segment.follower} received an event with another index in entry {index}: {events}")
             if index not in entries:
                 entries[index], seen_by[index] = events, segment.follower
-            elif entries[index] != events:
+            elif entries[index] != events and not (
+                has_two_releases and (_has_all_of(entries[index], events) or _has_all_of(events, entries[index]))
+            ):
                 faults.append(f"index {index}: {seen_by[index]} received {entries[index]}, and {segment.follower} received {events}")
     for segment in segments:
         own = {index for index, _ in segment.entries}

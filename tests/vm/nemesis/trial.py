@@ -289,7 +289,8 @@ class Trial:
     def _check(self) -> None:
         say("checking the history")
         operations = self.history.of("op")
-        entries, faults, unseen = merged([segment for follower in self.followers for segment in follower.segments])
+        segments = [segment for follower in self.followers for segment in follower.segments]
+        entries, faults, unseen = merged(segments, has_two_releases=bool(self.arguments.release))
         self.entries_seen = len(entries)
         complete = not unseen
         note = "" if complete else f"; no subscriber received {unseen}, so checks that need all events are omitted"
