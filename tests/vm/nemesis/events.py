@@ -13,6 +13,8 @@ import web
 
 # The masters send something at least every ten seconds.
 TIMEOUT_SECONDS = 25
+# The members that the last release lacks, by the type of the event.
+NEW_MEMBERS = {"app-changed": ["appVersion", "instances"], "task-changed": ["ending"]}
 
 
 class Segment:
@@ -129,9 +131,8 @@ class Frames:
         return index, events
 
 
-def _has_all_of(newer: list[dict], older: list[dict]) -> bool:
-    """Whether these are the same events, except for members that a newer release has added."""
-    return len(newer) == len(older) and all(old.items() <= new.items() for new, old in zip(newer, older, strict=True))
+def _as_released(events: list[dict]) -> list[dict]:
+    return [{key: value for key, value in event.items() if key not in NEW_MEMBERS.get(event["type"], ())} for event in events]
 
 
 def merged(segments: list[Segment], has_two_releases: bool = False) -> tuple[dict[int, list[dict]], list[str], list[tuple[int, int]]]:
@@ -149,9 +150,7 @@ def merged(segments: list[Segment], has_two_releases: bool = False) -> tuple[dic
                 faults.append(f"{segment.follower} received an event with another index in entry {index}: {events}")
             if index not in entries:
                 entries[index], seen_by[index] = events, segment.follower
-            elif entries[index] != events and not (
-                has_two_releases and (_has_all_of(entries[index], events) or _has_all_of(events, entries[index]))
-            ):
+            elif entries[index] != events and not (has_two_releases and _as_released(entries[index]) == _as_released(events)):
                 faults.append(f"index {index}: {seen_by[index]} received {entries[index]}, and {segment.follower} received {events}")
     for segment in segments:
         own = {index for index, _ in segment.entries}
