@@ -17,7 +17,7 @@ CHAT_ADDRESS = f"{NETWORK}.100"
 
 MAKE_CERTIFICATES = f"""
 cd /root && new="openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc"
-$new -subj /CN=authority -keyout authority.key -out authority.pem
+$new -subj /CN=authority -addext keyUsage=keyCertSign -keyout authority.key -out authority.pem
 $new -subj /CN=internet -keyout key.pem -out certificate.pem -CA authority.pem -CAkey authority.key \\
     -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:{HUB},DNS:{CHAT},DNS:{REGISTRY},DNS:{AUTHORITY}
 """
