@@ -101,7 +101,7 @@ impl<'a> Queue<'a> {
             let app = match key {
                 LaunchKey::App(id) => &state.apps.get(id)?.app,
                 // The replacement of a lost instance has the definition of the old version.
-                LaunchKey::Lost(id) => state.definition_of_lost(id)?,
+                LaunchKey::Lost(id) => state.definition_of_replacement(id)?,
                 LaunchKey::OneOff(..) | LaunchKey::Run(_) => return None,
             };
             let reasons = queue.no_match_reasons(state, key);

@@ -100,7 +100,7 @@ pub(crate) struct Plan<'a> {
     pub(crate) missing: u32,
     /// The end of their back-off, if they cannot be launched now.
     pub(crate) delayed_until: Option<Timestamp>,
-    /// Number of [lost old instances](ClusterState::definition_of_lost) to replace.
+    /// Number of [lost old instances](ClusterState::definition_of_replacement) to replace.
     pub(crate) lost: u32,
     /// The end of their back-off, if they cannot be replaced now.
     pub(crate) lost_delayed_until: Option<Timestamp>,
@@ -261,6 +261,11 @@ impl<'a> Planner<'a, '_> {
                 self.plan_held(&mut plan, |instance| !is_current(app, instance), &old);
                 plan.is_settled = false;
             }
+        }
+        // One at a time, because each seat can have another version.
+        if state.definition_between(record).is_some() {
+            (plan.lost, plan.lost_delayed_until) = (1, self.back_off(record.old_failures()));
+            plan.wake(plan.lost_delayed_until);
         }
         plan
     }

@@ -18,7 +18,7 @@ pub enum LaunchKey {
     Run(RunId),
     /// A one-off task of an app.
     OneOff(AppId, TaskId),
-    /// Replacements for the [lost old instances](ClusterState::definition_of_lost) of an app.
+    /// Replacements for the [lost old instances](ClusterState::definition_of_replacement) of an app.
     Lost(AppId),
 }
 
@@ -26,7 +26,7 @@ pub enum LaunchKey {
 pub(super) fn definition_of<'a>(state: &'a ClusterState, key: &LaunchKey) -> Option<&'a App> {
     match key {
         LaunchKey::App(id) => state.definition_to_launch(id),
-        LaunchKey::Lost(id) => state.definition_of_lost(id),
+        LaunchKey::Lost(id) => state.definition_of_replacement(id),
         LaunchKey::Run(_) | LaunchKey::OneOff(..) => None,
     }
 }

@@ -47,7 +47,8 @@ impl ClusterState {
         let superseded = if self.version.has(Feature::SupersededVersions) { record.oldest_superseded() } else { None };
         let (pinned, current) = (record.pinned_version().map(|app| app.version), record.app.version);
         let with_data = self.versions_with_data(record);
-        let is_removable = |at: &Timestamp| Some(*at) != pinned && *at != current && !with_data.contains(at);
+        let is_in_seat = |at: &Timestamp| record.rollout.as_ref().is_some_and(|rollout| rollout.launched.values().contains(at));
+        let is_removable = |at: &Timestamp| Some(*at) != pinned && *at != current && !with_data.contains(at) && !is_in_seat(at);
         let fallback = record.fallback().map(|app| app.version);
         // Instances take their ports and routes from their version, or from the one that has superseded it.
         let tasks = self.tasks_of_app(app).take_while(|_| self.has(Feature::FirmHolds));

@@ -159,7 +159,7 @@ impl ClusterState {
                     };
                 }
                 let is_old = self.check_held(record, *version)?;
-                if record.app.version != *version && (!is_old || record.is_updated(&launch.spec, &launch.agent)) {
+                if record.app.version != *version && (!is_old || record.is_updated(&launch.spec, &launch.agent, *version)) {
                     return Err(Rejection::Stale(format!("app {id}")));
                 }
                 if record.app.every_node {

@@ -27,7 +27,7 @@ fn id(app: &str) -> AppId {
     AppId::parse(app).unwrap()
 }
 
-fn propose(sim: &mut Sim, edits: impl IntoIterator<Item = (AppId, Edit)>, force: bool) {
+pub(super) fn propose(sim: &mut Sim, edits: impl IntoIterator<Item = (AppId, Edit)>, force: bool) {
     sim.pass(1000);
     let (edits, deployment) = (edits.into_iter().collect(), DeploymentId::new(sim.now.to_string()));
     let request = change::Request { edits, force, kill_first: BTreeSet::new(), deployment, now: sim.now };

@@ -1,11 +1,14 @@
 //! Instances that stop before their replacements start: which version gets their place, and what that finds there.
 
+use super::holds::{propose, set_secret};
 use super::*;
 use crate::decide::rollout_steps;
+use crate::model::apps::one_off::OneOffCommand;
 use crate::model::apps::rollout::RolloutStep;
 use crate::model::cluster::network::NoAddress;
 use crate::model::tasks::container::{ContainerOptions, Network};
 use crate::model::tasks::image::{Container, ContainerKind, ImageSource};
+use crate::model::tasks::secret_template::SecretVariable;
 use crate::model::volumes::volume::VolumeRequest;
 
 fn with_volume(app: &mut App) {
@@ -100,6 +103,93 @@ fn each_version_of_a_paused_rollout_returns_to_its_own_data() {
         [0, 2].into_iter().for_each(|count| change(&mut sim, |app| app.instances = count));
         assert_eq!(placed(&sim), "a1:v2 b1:v1");
     }
+}
+
+/// Deploys `v3`, which has to wait.
+const WAITS: [fn(&mut Sim); 3] = [
+    |sim| {
+        pause(sim);
+        sim.put_by_force(|app| app.program = Program::Shell("v3".into()));
+    },
+    |sim| {
+        let migration = OneOffCommand { program: Program::Shell("m".into()), timeout: Millis(60_000) };
+        sim.put_by_force(|app| (app.program, app.before_deploy) = (Program::Shell("v3".into()), Some(Box::new(migration))));
+        sim.settle();
+        terminate(sim, |task| task.spec.instance_of().is_none(), TaskState::Failed);
+    },
+    |sim| {
+        let mut next = App { program: Program::Shell("v3".into()), ..sim.state.apps["/web"].app.clone() };
+        next.dependencies.insert("/db".into());
+        let mut database = web(&AppId::parse("/db").unwrap());
+        database.resources.cpus_milli = 100_000;
+        propose(sim, [next, database].map(|app| (app.id.clone(), Edit::Put(Box::new(app)))), true);
+    },
+];
+
+#[test]
+fn a_version_in_between_returns_to_its_data_while_the_next_one_waits() {
+    for (kind, (index, wait)) in [with_volume, with_path].into_iter().cartesian_product(WAITS.into_iter().enumerate()) {
+        let mut sim = half_updated(kind);
+        sim.state.bounds.app_versions = 1;
+        sim.pass(1000);
+        wait(&mut sim);
+        sim.settle();
+        for hosts in [["a1"].as_slice(), &["a1", "b1"]] {
+            terminate(&mut sim, |task| hosts.contains(&task.host.as_str()), TaskState::Failed);
+            assert_eq!(placed(&sim), "a1:v2 b1:v1", "{index} {hosts:?}");
+        }
+    }
+}
+
+#[test]
+fn each_of_three_versions_returns_to_its_own_data() {
+    for (first, second) in [("a1", "b1"), ("b1", "a1")] {
+        let mut sim = cluster(&["a1", "b1", "c1"], |_| {});
+        change(&mut sim, |app| {
+            (app.program, app.instances, app.settling) = (Program::Shell("v1".into()), 3, Some(Millis(20_000)));
+            app.backoff.factor_milli = 1000;
+            with_volume(app);
+        });
+        sim.pass_with_decisions(20);
+        change(&mut sim, |app| app.program = Program::Shell("v2".into()));
+        sim.pass_with_decisions(21);
+        sim.put_by_force(|app| app.program = Program::Shell("v3".into()));
+        sim.settle();
+        pause(&mut sim);
+        let before = placed(&sim);
+        assert!(["v1", "v2", "v3"].iter().all(|version| before.contains(version)), "{before}");
+        for host in [first, second] {
+            sim.drain(host, Some(Millis(1000)));
+            sim.pass_with_decisions(2);
+        }
+        for host in [first, second] {
+            sim.drain(host, None);
+            sim.pass_with_decisions(2);
+        }
+        assert_eq!(placed(&sim), before);
+    }
+}
+
+#[test]
+fn a_version_in_between_keeps_the_values_of_its_secrets_until_the_rollout_ends() {
+    let mut sim = running(with_volume, 2);
+    let secret = set_secret(&mut sim, "/web");
+    change(&mut sim, |app| {
+        app.program = Program::Shell("v2".into());
+        app.options.secret_env.insert("KEY".into(), SecretVariable::Whole(secret.clone()));
+    });
+    pause(&mut sim);
+    (0..3).for_each(|_| _ = set_secret(&mut sim, "/web"));
+    let before = sim.state.tasks.values().find(|task| task.host == "a1").unwrap().spec.options.secret_env.clone();
+    terminate(&mut sim, |task| task.host == "a1", TaskState::Failed);
+    assert_eq!(
+        sim.state.tasks.values().find(|task| task.host == "a1").map(|task| &task.spec.options.secret_env),
+        Some(&before)
+    );
+
+    assert_eq!(sim.apply(rollout_steps::command(&sim.state.apps["/web"], RolloutStep::Resume, sim.now)).result, Ok(()));
+    sim.pass_with_decisions(60);
+    assert_eq!(sim.state.secrets[&secret.name].values.keys().collect_vec(), [&3, &4]);
 }
 
 #[test]

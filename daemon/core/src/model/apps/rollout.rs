@@ -86,6 +86,9 @@ pub struct Rollout {
     /// What has happened in the [seats](crate::state::Seats) of an app that stops first, by the number of the instance or the id of the agent.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub seats: Table<String, SeatUse>,
+    /// The version that was last launched in each seat that is [`SeatUse::Updated`], if that is known.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub launched: Table<String, Timestamp>,
     /// A dependency that was deleted while this rollout has waited for its `beforeDeploy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deleted_dependency: Option<AppId>,
@@ -196,6 +199,14 @@ impl Requests {
             failed: self.failed.saturating_add(other.failed),
             down: self.down || other.down,
         }
+    }
+}
+
+impl Rollout {
+    /// Lets any version have any seat.
+    pub(crate) fn clear_seats(&mut self) {
+        self.seats.clear();
+        self.launched.clear();
     }
 }
 

@@ -191,6 +191,7 @@ impl ClusterState {
                 }
             }
             if rollout.phase != RolloutPhase::Failed && !rollout.is_rollback {
+                rollout.launched.clear();
                 rollout.is_recovered = true;
                 for seat in seats {
                     rollout.seats.insert(seat, SeatUse::Updated);

@@ -59,7 +59,8 @@ impl ClusterState {
             && continued.is_none_or(|rollout| rollout.phase.has_canaries());
         let is_undone = change.notifies_rollback || healthy.is_some_and(|healthy| keeps_instances(healthy) || returns(healthy));
         let stays_paused = is_firm && !is_undone && unfinished.is_some_and(|rollout| rollout.paused.is_some());
-        let seats = unfinished.filter(|_| !is_undone).into_iter().flat_map(|rollout| &rollout.seats);
+        let inherited = unfinished.filter(|_| !is_undone);
+        let seats = inherited.into_iter().flat_map(|rollout| &rollout.seats);
         let seats = seats.filter(|(_, used)| continued.is_some() || **used == SeatUse::Updated);
         let rollout = Rollout {
             healthy: healthy.map(|healthy| healthy.version),
@@ -79,6 +80,7 @@ impl ClusterState {
             old_failures: 0,
             old_failed_at: Timestamp::default(),
             seats: seats.map(|(seat, used)| (seat.clone(), *used)).collect(),
+            launched: inherited.map(|rollout| rollout.launched.clone()).unwrap_or_default(),
             deleted_dependency: None,
             guard: self.guard_for(change).map(Box::new),
         };

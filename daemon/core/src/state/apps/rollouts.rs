@@ -87,7 +87,12 @@ impl AppRecord {
 
     /// The healthy version, if it may be launched or restored. It is not removed, and neither are its files and secrets.
     pub(in crate::state) fn pinned_version(&self) -> Option<&App> {
-        self.healthy_version().filter(|_| self.may_wait())
+        self.healthy_version().filter(|_| self.may_wait() || self.versions_between().next().is_some())
+    }
+
+    /// The earlier versions that its rollout may still launch or restore.
+    pub(in crate::state) fn needed_versions(&self) -> impl Iterator<Item = &App> {
+        self.pinned_version().or(self.fallback()).into_iter().chain(self.versions_between())
     }
 
     /// Records progress, from which the deadline is measured.
@@ -145,11 +150,19 @@ impl ClusterState {
     /// The definition that replaces lost old instances while a rollout is not held. An app with [seats](crate::state::Seats) has none once a new instance has come up.
     pub fn definition_of_lost(&self, id: &AppId) -> Option<&App> {
         let record = self.apps.get(id)?;
-        let has_values = |app: &App| app.options.secrets().all(|secret| self.sealed_value(secret).is_some());
-        let healthy =
-            record.fallback().filter(|app| record.held().is_none() && record.app.falls_back_to(app) && has_values(app))?;
+        let healthy = record.fallback().filter(|app| record.held().is_none() && self.can_stand_in(record, app))?;
         let is_over = record.app.has_seats() && (record.rollout.as_ref()?.up > 0 || record.has_failed_rollout());
         (!is_over).then_some(healthy)
+    }
+
+    /// The definition of the next replacement of a lost instance that is neither current nor launched as one that is held.
+    pub fn definition_of_replacement(&self, id: &AppId) -> Option<&App> {
+        self.definition_between(self.apps.get(id)?).or_else(|| self.definition_of_lost(id))
+    }
+
+    /// Whether an instance of an earlier version can take the place of a current one.
+    pub(in crate::state) fn can_stand_in(&self, record: &AppRecord, earlier: &App) -> bool {
+        record.app.falls_back_to(earlier) && earlier.options.secrets().all(|secret| self.sealed_value(secret).is_some())
     }
 
     /// The instances for [`RolloutStep::KeepEqual`]. None while the rollout is held, because it counts them as old ones.
@@ -180,6 +193,9 @@ impl ClusterState {
     /// Returns whether it is an old one.
     pub(in crate::state) fn check_held(&self, record: &AppRecord, version: Timestamp) -> Result<bool, Rejection> {
         let is_old = version != record.app.version;
+        if is_old && self.definition_between(record).is_some_and(|app| app.version == version) {
+            return Ok(true);
+        }
         let held = match record.held() {
             Some(held) => held,
             None if is_old && self.definition_of_lost(&record.app.id).is_some() => Held { new: 0, old: record.healthy_count() },
@@ -198,7 +214,7 @@ impl ClusterState {
 
     /// Whether a rollout may still launch instances with this value of a secret. Looks at all apps.
     pub(in crate::state) fn is_pinned(&self, secret: &SecretRef) -> bool {
-        let mut launched = self.apps.values().filter_map(|record| record.pinned_version().or(record.fallback()));
+        let mut launched = self.apps.values().flat_map(AppRecord::needed_versions);
         launched.any(|app| app.options.secrets().any(|own| own == secret))
     }
 
@@ -215,8 +231,8 @@ impl ClusterState {
         }
         self.note_finished_rollout();
         let Some(record) = self.apps.get_mut(id) else { return };
-        let secrets: Vec<SecretRef> =
-            record.healthy_version().into_iter().flat_map(|app| app.options.secrets()).cloned().collect_vec();
+        let since_healthy = record.healthy_version().into_iter().flat_map(|healthy| record.versions.range(healthy.version..));
+        let secrets: Vec<SecretRef> = since_healthy.flat_map(|(_, app)| app.options.secrets()).cloned().collect_vec();
         if record.has_failed_rollout() {
             record.failed_rollout = None;
         }
@@ -298,7 +314,7 @@ impl ClusterState {
                 (rollout.phase, rollout.kept, rollout.paused) = (RolloutPhase::Failed, *kept, None);
                 // A secret keeps the definition from being restored, so only its instances return.
                 if record.policy().rollback && kept.new == 0 {
-                    rollout.seats.clear();
+                    rollout.clear_seats();
                 }
                 (if failure.restored.is_some() { "rolled-back" } else { "failed" }, failure.summary())
             }

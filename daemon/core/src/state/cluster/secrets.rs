@@ -37,9 +37,7 @@ impl ClusterState {
     pub fn users_of_secret(&self, name: &SecretName) -> (Vec<&App>, Vec<&Job>) {
         let names_it = |options: &TaskOptions| options.secrets().any(|secret| secret.name == *name);
         // A rollout may launch or restore the version before.
-        let may_use = |record: &&AppRecord| {
-            record.pinned_version().or(record.fallback()).into_iter().chain([&record.app]).any(|app| names_it(&app.options))
-        };
+        let may_use = |record: &&AppRecord| record.needed_versions().chain([&record.app]).any(|app| names_it(&app.options));
         let apps = self.apps.values().filter(may_use).map(|record| &record.app).filter(|app| !is_copy(app.id.as_str()));
         let will_use = |entry: &JobEntry| entry.record.pending.as_ref().is_some_and(|pending| names_it(&pending.job.options));
         let jobs = self.jobs.values().filter(|entry| names_it(&entry.job.options) || will_use(entry)).map(|entry| &entry.job);

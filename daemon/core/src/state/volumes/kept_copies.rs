@@ -286,7 +286,7 @@ impl ClusterState {
         if is_healthy_newer {
             (rollout.healthy, rollout.paused, rollout.phase) = (None, None, RolloutPhase::Replacing);
             rollout.kept = Held { new: app.instances, old: 0 };
-            rollout.seats.clear();
+            rollout.clear_seats();
         }
     }
 }

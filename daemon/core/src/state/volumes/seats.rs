@@ -2,7 +2,8 @@
 //! outlives its task: its number if it has volumes of its own, and otherwise its node.
 //!
 //! The healthy version never gets the data of a seat that a newer one has had, except by a rollback. A version that has not come up does not
-//! spread to the seats of old instances that crash.
+//! spread to the seats of old instances that crash. So while the current version has to wait, a seat that has had a version between the
+//! two gets that one again.
 
 use crate::model::apps::app::App;
 use crate::model::apps::rollout::{Held, Rollout, RolloutFailure, SeatUse};
@@ -11,6 +12,7 @@ use crate::model::cluster::feature::Feature;
 use crate::model::ids::{AgentId, AppId};
 use crate::model::table::Table;
 use crate::model::tasks::task::{Task, TaskSpec};
+use crate::model::time::Timestamp;
 use crate::model::volumes::volume::{VolumeOwner, VolumeRequest};
 use crate::state::{AppRecord, ClusterState};
 use itertools::Itertools;
@@ -87,10 +89,22 @@ impl App {
 }
 
 impl AppRecord {
-    /// Whether an instance of the healthy version would get data that a newer one has had.
-    pub(in crate::state) fn is_updated(&self, spec: &TaskSpec, agent: &AgentId) -> bool {
+    /// Whether an instance of an earlier version would get data that a newer one has had.
+    pub(in crate::state) fn is_updated(&self, spec: &TaskSpec, agent: &AgentId, version: Timestamp) -> bool {
+        let seat = seat_of(spec, agent);
         self.healthy_version().is_some_and(|app| app.has_seats() && app.has_data())
-            && self.use_of(&seat_of(spec, agent)) == Some(SeatUse::Updated)
+            && self.use_of(&seat) == Some(SeatUse::Updated)
+            && self.launched_in(&seat) != Some(version)
+    }
+
+    /// The versions between the healthy and the current configuration that are the last of a seat.
+    pub(in crate::state) fn versions_between(&self) -> impl Iterator<Item = &App> {
+        let launched = self.rollout.iter().flat_map(|rollout| rollout.launched.values());
+        launched.filter(|at| **at < self.app.last_config_change_at).unique().filter_map(|at| self.versions.get(at))
+    }
+
+    fn launched_in(&self, seat: &str) -> Option<Timestamp> {
+        self.rollout.as_ref()?.launched.get(seat).copied()
     }
 
     fn use_of(&self, seat: &str) -> Option<SeatUse> {
@@ -99,18 +113,30 @@ impl AppRecord {
 }
 
 impl ClusterState {
-    /// The seats for the next instance of `app`, which is the current or the healthy version. `None`: all.
+    /// The seats for the next instance of `app`, which is the current version, the healthy one or one between them. `None`: all.
     pub fn seats_for(&self, app: &App) -> Option<Seats> {
         let record = self.apps.get(&app.id)?;
         let rollout = record.rollout.as_deref().filter(|rollout| !rollout.seats.is_empty())?;
         let kind = app.seat_kind()?;
+        let only = |is_open: &dyn Fn(&str) -> bool| {
+            let uses = rollout.seats.iter().filter(|(seat, _)| is_open(seat)).map(|(seat, used)| (seat.clone(), *used));
+            Seats { kind, uses: uses.collect(), rule: Rule::Only(SeatUse::Updated) }
+        };
+        if record.versions_between().any(|between| between.version == app.version) {
+            return Some(only(&|seat| record.launched_in(seat) == Some(app.version)));
+        }
         let rule = match (record.held(), app.version == record.app.version) {
             (Some(_), _) if !app.has_data() => return None,
             (Some(_), false) => Rule::Except(SeatUse::Updated),
             // Otherwise an old instance would be left with a seat that it cannot have.
-            (Some(held), true) => {
-                (held.old > 0 && self.vacant_count(record, SeatUse::Updated) > 0).then_some(Rule::Only(SeatUse::Updated))?
+            (Some(held), true) if held.old > 0 && self.vacant_count(record, SeatUse::Updated) > 0 => {
+                let own = only(&|seat| record.launched_in(seat).is_none_or(|at| at >= app.last_config_change_at));
+                if self.vacant_seats(record, app).iter().any(|(seat, _)| own.allows(seat)) {
+                    return Some(own);
+                }
+                Rule::Only(SeatUse::Updated)
             }
+            (Some(_), true) => return None,
             (None, false) => Rule::Only(SeatUse::Lost),
             (None, true) => {
                 let is_on_trial = record.failures.count > 0
@@ -125,6 +151,28 @@ impl ClusterState {
         Some(Seats { kind, uses: rollout.seats.clone(), rule })
     }
 
+    /// The version between the healthy and the current one that returns to a vacant seat, because neither of these may take it.
+    pub(crate) fn definition_between<'a>(&'a self, record: &'a AppRecord) -> Option<&'a App> {
+        record.versions_between().next()?;
+        let (id, healthy, lost) = (&record.app.id, record.healthy_version()?, self.lost_seats(record));
+        let present = self.present_instances(record);
+        let is_needed = match record.held() {
+            _ if present.new + present.old >= record.app.instances => false,
+            Some(held) => {
+                let is_left = self.vacant_count(record, SeatUse::Updated) > held.new.saturating_sub(present.new);
+                healthy.has_data() && is_left && present.old + lost < held.old
+            }
+            None => self.deployments_of(id).any(|deployment| deployment.is_waiting(id)),
+        };
+        let vacancies = record.versions_between().filter(|app| is_needed && self.can_stand_in(record, app)).flat_map(|app| {
+            let own =
+                self.vacant_seats(record, app).into_iter().filter(|(seat, _)| record.launched_in(seat) == Some(app.version));
+            own.map(move |(_, node)| (app, self.takes_instance(record, node)))
+        });
+        // One that waits for its node must not hold up the others.
+        vacancies.max_by_key(|(_, is_open)| *is_open).filter(|(_, is_open)| *is_open || lost == 0).map(|(app, _)| app)
+    }
+
     /// Number of wanted seats whose old instance is lost.
     pub(crate) fn lost_seats(&self, record: &AppRecord) -> u32 {
         self.vacant_count(record, SeatUse::Lost)
@@ -134,12 +182,16 @@ impl ClusterState {
     pub(in crate::state) fn are_old_seats_closed(&self, record: &AppRecord) -> bool {
         let Some(healthy) = record.healthy_version() else { return false };
         let (vacant, seats) = (self.vacant_seats(record, healthy), self.seats_for(healthy));
-        let takes_it = |agent: &Agent| if record.app.every_node { agent.is_up() } else { agent.is_schedulable() };
         let is_open = |(seat, node): &(String, Option<&AgentId>)| {
-            seats.as_ref().is_none_or(|seats| seats.allows(seat))
-                && node.is_none_or(|id| self.agents.get(id).is_some_and(takes_it))
+            seats.as_ref().is_none_or(|seats| seats.allows(seat)) && self.takes_instance(record, *node)
         };
         !vacant.is_empty() && !vacant.iter().any(is_open)
+    }
+
+    /// Whether the node of a seat takes an instance now.
+    fn takes_instance(&self, record: &AppRecord, node: Option<&AgentId>) -> bool {
+        let takes_it = |agent: &Agent| if record.app.every_node { agent.is_up() } else { agent.is_schedulable() };
+        node.is_none_or(|id| self.agents.get(id).is_some_and(takes_it))
     }
 
     /// The seats in which the healthy version has data, while the current one has not come up.
@@ -162,9 +214,13 @@ impl ClusterState {
             true => Some(SeatUse::Updated),
             false => is_lost.then_some(SeatUse::Lost),
         };
-        if used != before
+        let launched = task.app_version().filter(|version| *version > healthy.version && self.has(Feature::KeptData));
+        if (used != before || launched.is_some())
             && let Some(rollout) = self.apps.get_mut(task.spec.workload.name()).and_then(|record| record.rollout.as_mut())
         {
+            if let Some(version) = launched {
+                rollout.launched.insert(seat.clone(), version);
+            }
             match used {
                 Some(used) => rollout.seats.insert(seat, used),
                 None => rollout.seats.remove(&seat),

@@ -88,7 +88,7 @@ pub(crate) fn of_app(
     // During a restore, nothing that a node has or lacks is a reason.
     let launch =
         ExplainedLaunch::find(state, queue, LaunchKey::App(id.clone()), now).filter(|_| state.restored_volume_of(id).is_none());
-    let lost = ExplainedLaunch::find(state, queue, LaunchKey::Lost(id.clone()), now).zip(state.definition_of_lost(id));
+    let lost = ExplainedLaunch::find(state, queue, LaunchKey::Lost(id.clone()), now).zip(state.definition_of_replacement(id));
     let needs = |app: &App| requirements(&app.template().room(), app.ports.len(), &app.constraints);
     let summary = if let Some(wait) = dependency_wait(state, id) {
         wait
