@@ -115,6 +115,15 @@ pub enum ClientError {
         /// Address of the master.
         address: String,
     },
+    /// The connection was closed, and the master has not got the request.
+    #[error("the connection to {address} was closed before the request")]
+    Closed {
+        /// Address of the master.
+        address: String,
+        /// Cause.
+        #[source]
+        source: hyper::Error,
+    },
     /// The connection failed before the response.
     #[error("the connection to {address} broke")]
     Broken {
@@ -240,8 +249,7 @@ impl ClusterClient {
             .path_and_query(path)
             .build()
             .map_err(|_| ClientError::BadAddress(self.inner.address.clone()))?;
-        let mut sender = self.sender().await?;
-        sender.send_request(request).await.map_err(|source| ClientError::Broken { address: self.inner.address.clone(), source })
+        send_on(self.sender().await?, &self.inner.address, request).await
     }
 
     /// Sends a request and reads the whole response, with at most `limit` bytes.
@@ -367,7 +375,7 @@ impl ClusterClient {
             .keep_alive_while_idle(true)
             .handshake(TokioIo::new(stream))
             .await
-            .map_err(|source| ClientError::Broken { address: address(), source })?;
+            .map_err(|source| ClientError::Closed { address: address(), source })?;
         let address = address();
         tokio::spawn(async move {
             if let Err(error) = connection.await {
@@ -382,6 +390,20 @@ impl std::fmt::Debug for ClusterClient {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ClusterClient").field("address", &self.inner.address).finish_non_exhaustive()
     }
+}
+
+/// A master that stops answers the requests that it has accepted. Its GOAWAY refuses the later ones, so they can be sent to another.
+async fn send_on(
+    mut sender: SendRequest<Body>,
+    address: &str,
+    request: Request<Body>,
+) -> Result<Response<Incoming>, ClientError> {
+    sender.try_send_request(request).await.map_err(|mut error| {
+        let (address, is_unsent, source) = (address.to_owned(), error.take_message().is_some(), error.into_error());
+        let cause = std::error::Error::source(&source).and_then(|cause| cause.downcast_ref::<h2::Error>());
+        let is_refused = cause.is_some_and(|it| it.is_remote() && it.is_go_away() && it.reason() == Some(h2::Reason::NO_ERROR));
+        if is_unsent || is_refused { ClientError::Closed { address, source } } else { ClientError::Broken { address, source } }
+    })
 }
 
 /// Whether a text is a valid `host:port`.
@@ -402,6 +424,74 @@ fn server_name(address: &str) -> Option<ServerName<'static>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    async fn pair() -> (SendRequest<Body>, tokio::io::DuplexStream) {
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let (sender, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(near)).await.unwrap();
+        tokio::spawn(connection);
+        (sender, far)
+    }
+
+    async fn post(sender: SendRequest<Body>, body: Body) -> Result<(), ClientError> {
+        send_on(sender, "n1:7071", Request::post("https://n1/").body(body).unwrap()).await.map(drop)
+    }
+
+    #[tokio::test]
+    async fn a_master_that_stops_leaves_no_request_in_doubt() {
+        for (clients, before_stop) in [(1, 1), (2, 3), (8, 5), (8, 20)] {
+            let (sender, far) = pair().await;
+            let mut answered = tokio::task::JoinSet::new();
+            for delay in 0..clients {
+                let sender = sender.clone();
+                answered.spawn(async move {
+                    let mut count = 0;
+                    loop {
+                        for _ in 0..delay {
+                            tokio::task::yield_now().await;
+                        }
+                        match post(sender.clone(), empty()).await {
+                            Ok(()) => count += 1,
+                            Err(ClientError::Closed { .. }) => return count,
+                            Err(error) => panic!("{error:?}"),
+                        }
+                    }
+                });
+            }
+            let (mut server, mut received) = (h2::server::handshake(far).await.unwrap(), 0);
+            while let Some(Ok((_, mut respond))) = server.accept().await {
+                respond.send_response(Response::new(()), true).unwrap();
+                received += 1;
+                if received == before_stop {
+                    server.graceful_shutdown();
+                }
+            }
+            drop(server);
+            assert_eq!(answered.join_all().await.iter().sum::<u32>(), received);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_goaway_leaves_a_request_in_doubt_only_if_the_master_has_accepted_it() {
+        for is_accepted in [true, false] {
+            let (sender, far) = pair().await;
+            let (sent, mut is_sent) = tokio::sync::watch::channel(false);
+            let body = full(Bytes::from_static(b"write")).map_frame(move |frame| {
+                sent.send_replace(true);
+                frame
+            });
+            let server = async {
+                is_sent.wait_for(|it| *it).await.unwrap();
+                let mut server = h2::server::handshake(far).await.unwrap();
+                let _accepted = if is_accepted { server.accept().await } else { None };
+                server.abrupt_shutdown(h2::Reason::NO_ERROR);
+                while server.accept().await.is_some() {}
+                server
+            };
+            let (result, _server) = tokio::join!(post(sender, body.boxed_unsync()), server);
+            let error = result.unwrap_err();
+            assert_eq!(matches!(error, ClientError::Broken { .. }), is_accepted, "{error:?}");
+        }
+    }
 
     #[test]
     fn addresses() {

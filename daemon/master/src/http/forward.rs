@@ -223,6 +223,7 @@ pub(crate) fn may_be_received(error: &ClientError) -> bool {
         | ClientError::NoAddress { .. }
         | ClientError::Unreachable { .. }
         | ClientError::Handshake { .. }
+        | ClientError::Closed { .. }
         | ClientError::Timeout { .. } => false,
         ClientError::Broken { .. } | ClientError::Answer { .. } | ClientError::TooLong { .. } => true,
     }
