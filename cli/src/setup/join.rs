@@ -218,9 +218,10 @@ fn join_failure(error: &JoinError, master: &str, role: Role) -> Failure {
             let failure =
                 Failure::new(Exit::Unavailable, format!("the request to the master at {master} failed")).caused_by(cause);
             let failure = match cause {
-                ClientError::BadAddress(_) | ClientError::NoAddress { .. } | ClientError::Unreachable { .. } | ClientError::Closed { .. } => {
-                    failure.because(NOTHING_USED)
-                }
+                ClientError::BadAddress(_)
+                | ClientError::NoAddress { .. }
+                | ClientError::Unreachable { .. }
+                | ClientError::Closed { .. } => failure.because(NOTHING_USED),
                 ClientError::Broken { .. } => failure.code(code::UNKNOWN),
                 _ => failure,
             };

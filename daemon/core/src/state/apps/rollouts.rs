@@ -155,7 +155,7 @@ impl ClusterState {
         (!is_over).then_some(healthy)
     }
 
-    /// The definition of the next replacement of a lost instance that is neither current nor launched as one that is held.
+    /// The definition that replaces the next lost old instance: the version that its seat has had, or else the healthy one.
     pub fn definition_of_replacement(&self, id: &AppId) -> Option<&App> {
         self.definition_between(self.apps.get(id)?).or_else(|| self.definition_of_lost(id))
     }
