@@ -526,7 +526,10 @@ impl ClusterState {
         if !self.has(Feature::EdgeAdmission) && to.has(Feature::EdgeAdmission) {
             self.admit_existing_edges();
         }
-        self.version = to;
+        let before = std::mem::replace(&mut self.version, to);
+        if !before.has(Feature::KeptData) && to.has(Feature::KeptData) {
+            self.record_launched_versions();
+        }
         events.push(EventKind::VersionRaised(to.0));
         Ok(())
     }

@@ -5,11 +5,13 @@ use super::*;
 use crate::decide::rollout_steps;
 use crate::model::apps::one_off::OneOffCommand;
 use crate::model::apps::rollout::RolloutStep;
+use crate::model::cluster::feature::Feature;
 use crate::model::cluster::network::NoAddress;
 use crate::model::tasks::container::{ContainerOptions, Network};
 use crate::model::tasks::image::{Container, ContainerKind, ImageSource};
 use crate::model::tasks::secret_template::SecretVariable;
 use crate::model::volumes::volume::VolumeRequest;
+use crate::state::ClusterVersion;
 
 fn with_volume(app: &mut App) {
     app.options.volumes = vec![VolumeRequest { name: "data".into(), path: "data".into(), ..VolumeRequest::default() }];
@@ -138,6 +140,38 @@ fn a_version_in_between_returns_to_its_data_while_the_next_one_waits() {
             terminate(&mut sim, |task| hosts.contains(&task.host.as_str()), TaskState::Failed);
             assert_eq!(placed(&sim), "a1:v2 b1:v1", "{index} {hosts:?}");
         }
+    }
+}
+
+#[test]
+fn an_instance_that_was_launched_before_the_upgrade_returns_to_its_version_in_between() {
+    let to = ClusterVersion(Feature::KeptData.version());
+    for (kind, (index, wait)) in [with_volume, with_path].into_iter().cartesian_product(WAITS.into_iter().enumerate()) {
+        let mut sim = running(kind, 2);
+        sim.state.version = ClusterVersion(to.0 - 1);
+        change(&mut sim, |app| app.program = Program::Shell("v2".into()));
+        sim.pass(1000);
+        wait(&mut sim);
+        assert!(sim.state.apps["/web"].rollout.as_ref().unwrap().launched.is_empty());
+        assert_eq!(sim.apply(Command::RaiseVersion { to, at: sim.now }).result, Ok(()));
+        sim.settle();
+        terminate(&mut sim, |task| task.host == "a1", TaskState::Failed);
+        assert_eq!(placed(&sim), "a1:v2 b1:v1", "{index}");
+    }
+}
+
+/// The lost masters may have let the next version migrate its data, unless its rollout had failed before the backup.
+#[test]
+fn a_version_in_between_only_returns_after_a_recovery_if_the_next_one_had_failed() {
+    for (index, (wait, has_failed)) in WAITS.into_iter().zip([false, true, false]).enumerate() {
+        // An instance with a volume would first wait for the listing of its node.
+        let mut sim = half_updated(with_path);
+        sim.pass(1000);
+        wait(&mut sim);
+        assert_eq!(sim.state.apps["/web"].has_failed_rollout(), has_failed, "{index}");
+        assert_eq!(sim.apply(Command::RecoverCluster { lost: Vec::new(), at: sim.now }).result, Ok(()));
+        terminate(&mut sim, |task| task.host == "a1", TaskState::Failed);
+        assert_eq!(placed(&sim).contains("a1:v2"), has_failed, "{index}");
     }
 }
 

@@ -228,6 +228,19 @@ impl ClusterState {
         }
     }
 
+    /// Records the versions of the instances that were launched in updated seats without [`Feature::KeptData`].
+    pub(in crate::state) fn record_launched_versions(&mut self) {
+        let in_rollouts = self.apps.values().filter(|record| record.rollout.is_some());
+        let updated = in_rollouts.flat_map(|record| {
+            let is_updated = |task: &&Task| record.use_of(&seat_of(&task.spec, &task.agent)) == Some(SeatUse::Updated);
+            self.tasks_of_app(&record.app.id).filter(is_updated)
+        });
+        // If a seat still has two tasks, the newer version counts.
+        for task in updated.cloned().sorted_by_key(Task::app_version) {
+            self.record_seat(&task);
+        }
+    }
+
     /// Lets the version of a failed rollout take the vacant seats whose data the healthy version must not get, because nothing else can
     /// run there. The rollout has counted their instances as old ones if these had a version in between.
     pub(in crate::state) fn reopen_updated_seats(&mut self, id: &AppId) {
