@@ -1,6 +1,6 @@
 //! A cluster from secrets that were made in advance: their files, `cluster init` beside other masters, and joins that wait.
 
-use crate::support::{Answer, Outcome, Server, drover, finish};
+use crate::support::{Answer, Outcome, Server, closed_port, drover, finish};
 use drover_pki::{Identity, Role, directory};
 use serde_json::json;
 use std::io::{BufRead, BufReader};
@@ -16,11 +16,6 @@ fn secrets() -> TempDir {
 
 fn text(path: &Path) -> &str {
     path.to_str().unwrap()
-}
-
-/// An address where nothing listens.
-fn closed_port() -> String {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
 fn on_machine(data_dir: &TempDir, words: &[&str]) -> std::process::Command {

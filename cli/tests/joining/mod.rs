@@ -1,6 +1,6 @@
 //! Joins that cannot work: the client says why, and the token is not used. And `doctor`, which finds the same before.
 
-use crate::support::{Answer, Outcome, Server, drover, finish};
+use crate::support::{Answer, Outcome, Server, closed_port, drover, finish};
 use drover_pki::{Credentials, JoinToken, Role, directory};
 use serde_json::{Value, json};
 use std::path::Path;
@@ -26,11 +26,6 @@ impl Cluster {
     fn has_seen_token(&self) -> bool {
         !self.master.asked_of("POST /join/v1").is_empty()
     }
-}
-
-/// An address where nobody listens.
-fn closed_port() -> String {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
 fn join(master: &str, token: &str, data_dir: &Path) -> Outcome {

@@ -352,3 +352,11 @@ impl Outcome {
         self
     }
 }
+
+/// An address where nothing listens. A socket that is only bound keeps the kernel from giving its port to another test.
+pub(crate) fn closed_port() -> String {
+    let socket = Box::leak(Box::new(tokio::net::TcpSocket::new_v4().unwrap()));
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    socket.local_addr().unwrap().to_string()
+}

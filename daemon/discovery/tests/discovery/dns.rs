@@ -34,10 +34,15 @@ fn current(revision: u64, instances: u8) -> ServicesRevision {
     ServicesRevision { number: revision, services: Arc::new(services) }
 }
 
-/// A port that is free for both protocols.
+/// A port that is free for both protocols. A socket that is only bound keeps another test from choosing it.
 fn free_address() -> SocketAddr {
     let is_free = |address: &SocketAddr| UdpSocket::bind(address).is_ok();
-    let mut found = std::iter::repeat_with(|| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap());
+    let mut found = std::iter::repeat_with(|| {
+        let socket = Box::leak(Box::new(tokio::net::TcpSocket::new_v4().unwrap()));
+        socket.set_reuseaddr(true).unwrap();
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        socket.local_addr().unwrap()
+    });
     found.find(is_free).unwrap()
 }
 
