@@ -9,7 +9,6 @@ use drover_core::model::cluster::join_token::NodeRole;
 use drover_core::model::ids::{Role, TaskId};
 use drover_core::model::time::Timestamp;
 use drover_core::state::{Command, Rejection};
-use futures_util::future::try_join_all;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -168,24 +167,24 @@ async fn a_voter_that_needs_a_large_snapshot_gets_it() {
 
 /// The load of a cluster across two sites. `./check full` runs it by itself, because other tests would starve its masters.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes half a minute"]
+#[ignore = "takes a minute"]
 async fn ten_megabytes_and_a_master_with_a_large_state_to_fetch_pass_over_100_mbit() {
     let link = Link { bytes_per_second: 12.5e6, latency: Duration::from_millis(20) };
-    // One snapshot, when the state is complete. An unoptimised build needs seconds for each.
-    let settings = Settings { snapshot_every_bytes: 110_000_000, ..Settings::DEFAULT };
+    // The first large snapshot is due when the state is complete. An unoptimised build needs seconds for each.
+    let settings = Settings { snapshot_every: 400, snapshot_every_bytes: 110_000_000, ..Settings::DEFAULT };
     let machines = three_at(settings, |address| link.before(address)).await;
     println!("10 MB acknowledged after {:?}", write_large(&machines, 10_000_000).await);
 
     let leading = leader(&machines).await;
     let consensus = machines[leading].consensus().clone();
-    // More entries than the log keeps after a snapshot, so that the new master cannot do without it.
-    for _ in 0..20 {
-        try_join_all((0..60).map(|at| consensus.propose(weight(at)))).await.unwrap();
+    // As many entries as the log keeps after a snapshot, so that the new master cannot do without it.
+    for at in 0..400 {
+        consensus.propose(weight(at)).await.unwrap();
     }
     for number in 0..100 {
         consensus.propose(grow_state(number, 1_000_000)).await.unwrap();
     }
-    has_purged(&machines, 0).await;
+    has_purged(&machines, 100).await;
     let (term, started_at) = (consensus.metrics().term, Instant::now());
     let token = machines[leading].token(NodeRole::Master, Timestamp(i64::MAX), 1).await;
     let joined = async {
