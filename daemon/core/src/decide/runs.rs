@@ -137,9 +137,10 @@ pub fn decide<'a, 'b>(
 
 /// Whether a job has a run that is not launched or has not been finished, or a start that is due. A disabled job has no starts.
 pub(crate) fn is_waiting(state: &ClusterState, name: &JobName, now: Timestamp) -> bool {
-    let Some(JobEntry { job, record }) = state.jobs.get(name) else { return false };
+    let Some(entry @ JobEntry { job, record }) = state.jobs.get(name) else { return false };
     let is_due = record.next.is_some_and(|next| job.due_at(next) <= now) || record.is_released(job.policies.run_on);
-    state.runs_of_job(name).any(|run| (is_due && !job.disabled) || !matches!(run.state, RunState::Active { .. }))
+    state.repair_awaited_by(entry).is_some()
+        || state.runs_of_job(name).any(|run| (is_due && !job.disabled) || !matches!(run.state, RunState::Active { .. }))
 }
 
 /// The [lease](crate::model::tasks::task::TaskSpec::lease) of a job's runs.

@@ -28,6 +28,7 @@ const DAY: Millis = Millis::from_secs(86_400);
 
 const LINE: &str = "a b=a c=b";
 const DIAMOND: &str = "a b=a c=a d=b+c";
+const SHORTCUT: &str = "a b=a c=b d=a+c";
 const TWO_ROOTS: &str = "a r x=a+r y=x";
 
 fn name(text: &str) -> JobName {
@@ -293,6 +294,36 @@ fn a_repair_and_the_regular_cycle_do_not_disturb_each_other() {
         ("a:replace", "backfill,a,9,9 ? +a ? +a", "a10 A9 [a] [a]: succeeded"),
         ("a:deadline", "+a backfill,a,1,1 +a", "a10 A1: succeeded"),
     ]);
+}
+
+#[test]
+fn a_late_branch_does_not_start_a_job_for_a_slot_that_a_repair_has_planned() {
+    let begin = "+a night +b +a -b backfill,a,11,11 +c ?";
+    check(&[
+        (SHORTCUT, &format!("{begin} ..."), "a10 b10 a11 c10 b11 B11 [b] C11 D11: succeeded"),
+        (SHORTCUT, &format!("{begin} ... night ..."), "a10 b10 a11 c10 b11 B11 [b] C11 D11 a12 b12 c12 d12: succeeded"),
+        // The regular cycle continues as if there had been no repair.
+        (SHORTCUT, &format!("{begin} cancel,a"), "a10 b10 a11 c10 b11 B11 [b] d11: cancelled"),
+    ]);
+}
+
+#[test]
+fn a_branch_that_was_late_once_is_awaited_in_the_next_cycle() {
+    let words = "+a night +b +a +c ... night ...";
+    check(&[
+        (SHORTCUT, words, "a10 b10 a11 c10 b11 d11 c11 a12 b12 c12 d12: none"),
+        (
+            "a b=a c=b e=a d=c+e",
+            "+a +e night +b +a +e +c ... night +a +e ? ...",
+            "a10 e10 b10 a11 c10 e11 b11 d11 c11 a12 e12 b12 [b] c12 d12: none",
+        ),
+        // A branch that is always late still starts the job in each cycle.
+        (SHORTCUT, "+a +b night +c +a +d +b night +c +a", "a10 b10 c10 a11 d11 b11 c11 a12 d12 b12: none"),
+    ]);
+    let mut story = Story::new(SHORTCUT);
+    story.state.version = crate::state::ClusterVersion(13);
+    story.tell(words);
+    assert_eq!(story.log.join(" "), "a10 b10 a11 c10 b11 d11 c11 a12 d12 b12 c12");
 }
 
 #[test]

@@ -37,6 +37,7 @@ impl Starts<'_> {
         let JobEntry { job, record } = self.entry;
         match (&job.trigger, record.next) {
             _ if job.disabled => (Vec::new(), None),
+            (Trigger::Parents(_), _) if self.state.repair_awaited_by(self.entry).is_some() => (Vec::new(), None),
             (Trigger::Parents(_), _) if record.is_released(job.policies.run_on) => (self.after_parents(), None),
             (Trigger::Schedule(_), Some(next)) if job.due_at(next) <= self.now => self.for_slots(next),
             (_, next) => (Vec::new(), next.map(|next| job.due_at(next))),

@@ -242,6 +242,8 @@ pub enum Feature {
     RuledOutJobs,
     /// So does one that a repair rules out, for the children that it has left to the regular cycle.
     RuledOutInRepairs,
+    /// The result of a parent for a slot that the job has already run for does not join the next run of another parent.
+    LateResults,
     /// Tasks that boot a system, the nodes that grant that, and jobs that run its services.
     Systems,
     /// Masters keep the closures of store paths, and agents fetch from them.
@@ -328,7 +330,7 @@ impl Feature {
             EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds | ErrorLimits | EarlyRunNumbers | Prefetches
             | RuledOutJobs => 13,
             AddressesOfAllApps | RemovedDestinations | DataVersions => 14,
-            RuledOutInRepairs => 14,
+            RuledOutInRepairs | LateResults => 14,
             KeptData | Rehearsals => 14,
             AppAddresses | Systems | Closures | SecretTemplates => 13,
             Ends | RestartLimits | Reruns => 14,

@@ -5,9 +5,10 @@ use crate::model::cluster::feature::Feature;
 use crate::model::event::EventKind;
 use crate::model::ids::{JobName, RunId};
 use crate::model::jobs::job::{Run, RunState};
+use crate::model::jobs::job_policies::RunOn;
 use crate::model::jobs::repair::{Chain, REPAIRS_MAX, Repair, RepairChange, RepairEnd, RepairKind, RepairTag, Step};
 use crate::model::time::Timestamp;
-use crate::state::{ClusterState, EventSink, Rejection, RunOutcome};
+use crate::state::{ClusterState, EventSink, JobEntry, Rejection, RunOutcome};
 use itertools::Itertools;
 use std::collections::BTreeMap;
 
@@ -33,6 +34,15 @@ impl ClusterState {
     /// Whether a job has an unfinished run of this repair.
     pub fn has_run_of_repair(&self, job: &JobName, tag: &RepairTag) -> bool {
         self.runs_of_job(job).any(|run| run.repair.as_ref() == Some(tag))
+    }
+
+    /// The repair that has yet to run a job for the slot that its parents would start it for. The regular cycle leaves that slot to the
+    /// repair. A job that follows failures does not wait.
+    pub fn repair_awaited_by(&self, JobEntry { job, record }: &JobEntry) -> Option<&RepairTag> {
+        let run_on = job.policies.run_on;
+        let at = record.slot_of_parents().filter(|_| run_on != RunOn::Failure && record.is_released(run_on))?;
+        let repair = self.repair_of(&job.name).filter(|repair| repair.chain.contains_key(&job.name))?;
+        repair.slots.iter().any(|slot| slot.at == at && !slot.steps.contains_key(&job.name)).then_some(&repair.tag)
     }
 
     /// The newest slot for which something else than a repair has started a job.

@@ -10,6 +10,7 @@ use crate::model::tasks::task::TaskState;
 use crate::model::time::Timestamp;
 use crate::state::byte_counts::JobBytes;
 use crate::state::{ClusterState, EventSink, JobEntry, Rejection, RunOutcome};
+use itertools::Itertools;
 use std::sync::Arc;
 
 impl ClusterState {
@@ -78,6 +79,9 @@ impl ClusterState {
         if self.has(Feature::ParentCycles) && run.repair.is_none() {
             for child in self.index.children.get(&run.job).cloned().unwrap_or_default() {
                 self.forget_parent(&child, &run.job);
+                if self.has(Feature::LateResults) {
+                    self.forget_late_results(&child);
+                }
             }
         }
         events.push(EventKind::RunChanged(Box::new(run.clone())));
@@ -287,6 +291,18 @@ impl ClusterState {
     pub(in crate::state) fn forget_parent(&mut self, child: &JobName, parent: &JobName) {
         if let Some(record) = self.affected_child(child, parent, &|run_on, count| count > 0 && run_on != RunOn::Failure) {
             record.parent_successes.insert(parent.clone(), 0);
+        }
+    }
+
+    /// Forgets the results for slots that a job has already run for. Otherwise the result of a long branch that was late once would
+    /// start the job in the next cycle, before that branch has run, and so in every later cycle.
+    fn forget_late_results(&mut self, child: &JobName) {
+        let Some(JobEntry { record, .. }) = self.jobs.get(child) else { return };
+        let runs = self.runs_of_job(child).chain(record.history.iter());
+        let newest = runs.filter(|run| run.cause == Cause::Parents || run.repair.is_some()).map(|run| run.slot).max();
+        let late = record.parent_slots.iter().filter(|(_, slot)| Some(**slot) <= newest);
+        for parent in late.map(|(parent, _)| parent.clone()).collect_vec() {
+            self.forget_parent(child, &parent);
         }
     }
 

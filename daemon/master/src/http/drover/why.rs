@@ -442,6 +442,8 @@ fn job_summary(state: &ClusterState, entry: &JobEntry, live: &[&Run], now: Times
         "it only runs on request".to_owned()
     } else if entry.record.parent_successes.is_empty() {
         "its schedule has no more slots".to_owned()
+    } else if let Some(repair) = state.repair_awaited_by(entry) {
+        format!("waits for {repair}, which runs it for the same slot")
     } else if entry.job.policies.run_on == RunOn::Failure {
         let parents: Vec<&str> = parents_of(&entry.job).into_iter().map(JobName::as_str).collect_vec();
         format!("it has nothing to do: it runs when {} fails", parents.join(" or "))
