@@ -31,9 +31,18 @@ pub struct Request {
     pub all: bool,
 }
 
-/// The result of each job's last start for each slot, with the time of that start.
+/// Each job's last start for each slot.
 #[derive(Debug, Clone, Default)]
-pub struct Results(BTreeMap<JobName, BTreeMap<Timestamp, (Timestamp, Step)>>);
+pub struct Results(BTreeMap<JobName, BTreeMap<Timestamp, Start>>);
+
+/// A run of a job. Of those for one slot, the greatest counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Start {
+    is_unfinished: bool,
+    queued_at: Timestamp,
+    step: Step,
+    finished_at: Option<Timestamp>,
+}
 
 /// What a request would do.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,20 +83,22 @@ pub enum PlanError {
 
 impl Results {
     /// Adds a run that was queued at `queued_at`. Of the runs of one start on several nodes, the worst counts.
-    pub fn add(&mut self, job: &JobName, slot: Timestamp, queued_at: Timestamp, step: Step) {
-        let known = self.0.entry(job.clone()).or_default().entry(slot).or_insert((queued_at, step));
-        *known = (*known).max((queued_at, step));
+    pub fn add(&mut self, job: &JobName, slot: Timestamp, queued_at: Timestamp, finished_at: Option<Timestamp>, step: Step) {
+        let start = Start { is_unfinished: finished_at.is_none(), queued_at, step, finished_at };
+        let known = self.0.entry(job.clone()).or_default().entry(slot).or_insert(start);
+        *known = (*known).max(start);
     }
 
     /// Adds a run, unless it was removed from the queue before its first attempt.
     pub fn add_run(&mut self, run: &Run) {
-        match run.state {
-            RunState::Done { state: TaskState::Dropped, .. } if run.attempt == 0 => {}
-            RunState::Done { state: TaskState::Finished, .. } => self.add(&run.job, run.slot, run.queued_at, Step::Succeeded),
-            RunState::Done { state: TaskState::Killed, .. } => self.add(&run.job, run.slot, run.queued_at, Step::Cancelled),
-            RunState::Done { .. } => self.add(&run.job, run.slot, run.queued_at, Step::Failed),
-            _ => self.add(&run.job, run.slot, Timestamp(i64::MAX), Step::Started),
-        }
+        let (finished_at, step) = match run.state {
+            RunState::Done { state: TaskState::Dropped, .. } if run.attempt == 0 => return,
+            RunState::Done { state: TaskState::Finished, at } => (Some(at), Step::Succeeded),
+            RunState::Done { state: TaskState::Killed, at } => (Some(at), Step::Cancelled),
+            RunState::Done { at, .. } => (Some(at), Step::Failed),
+            _ => (None, Step::Started),
+        };
+        self.add(&run.job, run.slot, run.queued_at, finished_at, step);
     }
 }
 
@@ -310,15 +321,16 @@ impl<'a> Planner<'a> {
     /// Whether the chain has continued behind a job that has failed without `softError`.
     fn was_skipped(&self, job: &Job, slot: Timestamp) -> bool {
         let children = self.state.children_of(&job.name).filter_map(|child| self.state.jobs.get(child));
-        let failed_at = self.started_at(&job.name, slot);
+        let failed_at = self.start_for(&job.name, slot).and_then(|start| start.finished_at);
         let has_continued = |child: &JobEntry| {
-            self.started_at(&child.job.name, slot) > failed_at || counted_slot(child, &job.name) == Some(slot)
+            self.start_for(&child.job.name, slot).map(|start| start.queued_at) > failed_at
+                || counted_slot(child, &job.name) == Some(slot)
         };
         !job.soft_error && children.filter(|child| child.job.policies.run_on == RunOn::Success).any(has_continued)
     }
 
-    fn started_at(&self, job: &JobName, slot: Timestamp) -> Option<Timestamp> {
-        Some(self.results.0.get(job)?.get(&slot)?.0)
+    fn start_for(&self, job: &JobName, slot: Timestamp) -> Option<&Start> {
+        self.results.0.get(job)?.get(&slot)
     }
 
     fn has_failed(&self, job: &JobName, slot: Timestamp) -> bool {
@@ -337,7 +349,7 @@ impl<'a> Planner<'a> {
         let is_soft = self.state.jobs.get(job).is_some_and(|entry| entry.job.soft_error);
         let results = self.results.0.get(job).filter(|_| !slots.is_empty()).map(|results| results.range(slots));
         let tolerate = move |step: Step| if is_soft && step == Step::Failed { Step::Tolerated } else { step };
-        results.into_iter().flatten().map(move |(slot, (_, step))| (*slot, tolerate(*step)))
+        results.into_iter().flatten().map(move |(slot, start)| (*slot, tolerate(start.step)))
     }
 }
 

@@ -52,6 +52,7 @@ fn define(text: &str) -> Job {
     for option in parts {
         match option {
             "soft" => job.soft_error = true,
+            "concurrent" => job.concurrent = true,
             "off" => job.disabled = true,
             "failure" => job.policies.run_on = RunOn::Failure,
             "always" => job.policies.run_on = RunOn::Always,
@@ -368,6 +369,9 @@ fn a_chain_continues_behind_a_skipped_job() {
         (LINE, "+a +b -c skip,b skip,c", "a10 b10 c10 (NoFailure) (NothingBehind): none"),
         (DIAMOND, "+a -c skip,c ? ...", "a10 c10 b10 [b] d10: succeeded"),
         (DIAMOND, "+a -b -c skip,b ? skip,c ...", "a10 c10 b10 [] D10: succeeded"),
+        // A child that a late result has started before the failure is no sign of a skip.
+        ("a b=a c=a+b", "+a night +b +a -b rerun,a ...", "a10 b10 a11 c11 b11 B11: succeeded"),
+        ("a b=a:concurrent c=a+b", "+a night +a +b -b +c rerun,a ...", "a10 b10 a11 b11 c11 B11: succeeded"),
     ]);
 }
 

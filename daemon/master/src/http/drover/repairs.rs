@@ -205,7 +205,7 @@ impl Input<'_> {
                     Outcome::Failed => Step::Failed,
                     Outcome::Cancelled => Step::Cancelled,
                 };
-                results.add(&entry.job.name, row.slot, row.queued_at, step);
+                results.add(&entry.job.name, row.slot, row.queued_at, Some(row.at), step);
             }
         }
         Ok(results)
